@@ -46,14 +46,11 @@ import pages
 from pool import PoolProcess, report
 
 from nonsuch import Target, search
-from nonsuch.live.driver import Node
-from nonsuch.live.run import open_files_max
-from nonsuch.live.tcp import Address
-from nonsuch.networks.bitcoin.base58 import to_base58check
-from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.rpc_server import COOKIE_USER, RpcServer
-from nonsuch.networks.bitcoin.difficulty import bdiff_target
-from nonsuch.networks.bitcoin.messages import (
+from nonsuch.extras.bitcoin.base58 import to_base58check
+from nonsuch.extras.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.extras.bitcoin.bitcoind.rpc_server import COOKIE_USER, RpcServer
+from nonsuch.extras.bitcoin.difficulty import bdiff_target
+from nonsuch.extras.bitcoin.messages import (
     Authorize,
     Notify,
     Refused,
@@ -61,10 +58,13 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribe,
     Subscribed,
 )
-from nonsuch.networks.bitcoin.miner.headers import Extranonce, Work
-from nonsuch.networks.bitcoin.miner.link import Login
-from nonsuch.networks.bitcoin.miner.miner import StratumMiner
-from nonsuch.networks.bitcoin.stratum import MinerWire
+from nonsuch.extras.bitcoin.miner.headers import Extranonce, Work
+from nonsuch.extras.bitcoin.miner.link import Login
+from nonsuch.extras.bitcoin.miner.miner import StratumMiner
+from nonsuch.extras.bitcoin.stratum import MinerWire
+from nonsuch.live.driver import Node
+from nonsuch.live.run import open_files_max
+from nonsuch.live.tcp import Address
 from nonsuch.work.goals import Shares
 from nonsuch.work.presets import bitcoin
 

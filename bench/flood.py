@@ -29,9 +29,9 @@ from typing import NamedTuple, Protocol
 from logs import wait_for_port
 from peer import write_journal
 
+from nonsuch.extras.bitcoin import messages as stratum
+from nonsuch.extras.bitcoin.stratum import MinerWire
 from nonsuch.live.journal import Journal
-from nonsuch.networks.bitcoin import messages as stratum
-from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.networks.coordinator.header import HEADER_BYTES, Header
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.networks.peer import messages

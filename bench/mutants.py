@@ -28,8 +28,8 @@ from nonsuch import Target
 from nonsuch.checking import histories
 from nonsuch.checking.program import sweeping_on_exit
 from nonsuch.checking.results import Result, Verdict
-from nonsuch.checking.runner import CheckOrder, check
-from nonsuch.cli.commands.check import role_named
+from nonsuch.extras.homework.cli.check import role_named
+from nonsuch.extras.homework.runner import CheckOrder, check
 
 OUTCOMES = ("crashes", "wrong", "unseen", "harmless", "false alarm")
 """The first two lose points, with and without a traceback. "Cannot tell" takes no points."""

@@ -23,11 +23,11 @@ import bitcoin
 from bitcoin import CROWD, DIFFICULTY, SHARE_ROUNDS, SHARES_EACH, exact_seconds, names
 from pool import PoolProcess, report
 
+from nonsuch.extras.bitcoin.messages import Notify
+from nonsuch.extras.bitcoin.miner.headers import Extranonce
+from nonsuch.extras.bitcoin.stratum2 import messages as v2
+from nonsuch.extras.bitcoin.stratum2.wires import EncryptedMinerWire
 from nonsuch.live.run import open_files_max
-from nonsuch.networks.bitcoin.messages import Notify
-from nonsuch.networks.bitcoin.miner.headers import Extranonce
-from nonsuch.networks.bitcoin.stratum2 import messages as v2
-from nonsuch.networks.bitcoin.stratum2.wires import EncryptedMinerWire
 
 SHARE_MINERS = 3_000
 HANDSHAKES = 2_000

@@ -11,39 +11,39 @@ from __future__ import annotations
 from nonsuch.chain.tree import SIBLINGS_MAX
 from nonsuch.chain.validation import AHEAD_SECONDS_MAX, MEDIAN_BLOCKS
 from nonsuch.core import SLOWEST_RATE
-from nonsuch.live.sockets.connections import DIAL_SECONDS, KEEP_ALIVE_SECONDS, WRITE_BYTES_MAX
-from nonsuch.live.sockets.handshakes import HANDSHAKE_SECONDS, HANDSHAKES_MAX, PENDING_MAX
-from nonsuch.live.sockets.listeners import BACKLOG
-from nonsuch.networks.bitcoin.bitcoind.follower import REFRESH_SECONDS, SUBMIT_SECONDS
-from nonsuch.networks.bitcoin.bitcoind.rpc_client import ANSWER_SECONDS as NODE_ANSWER_SECONDS
-from nonsuch.networks.bitcoin.bitcoind.rpc_client import STUCK_SECONDS
-from nonsuch.networks.bitcoin.miner.link import (
+from nonsuch.extras.bitcoin.bitcoind.follower import REFRESH_SECONDS, SUBMIT_SECONDS
+from nonsuch.extras.bitcoin.bitcoind.rpc_client import ANSWER_SECONDS as NODE_ANSWER_SECONDS
+from nonsuch.extras.bitcoin.bitcoind.rpc_client import STUCK_SECONDS
+from nonsuch.extras.bitcoin.miner.link import (
     RETRY_SECONDS_MAX,
     RETRY_SECONDS_MIN,
     SILENCE_SECONDS,
 )
-from nonsuch.networks.bitcoin.pool.found_blocks import BLOCKS_KEPT_MAX
-from nonsuch.networks.bitcoin.pool.jobs import WORKS_MAX
-from nonsuch.networks.bitcoin.pool.reward_split import OUTPUT_MIN
-from nonsuch.networks.bitcoin.pool.settings import LEAST_DIFFICULTY, TAG_BYTES_MAX
-from nonsuch.networks.bitcoin.pool.settings import PoolSettings as BitcoinSettings
-from nonsuch.networks.bitcoin.pool.share_window import ADDRESSES_MAX
-from nonsuch.networks.bitcoin.pool.shares import TIMESTAMP_AHEAD_MAX
-from nonsuch.networks.bitcoin.pool.vardiff import FLOOD_SHARES_PER_SECOND
-from nonsuch.networks.bitcoin.pool.workers import WORKERS_MAX
-from nonsuch.networks.bitcoin.stratum import JOB_BYTES_MAX, REQUEST_BYTES_MAX, TEXT_MAX
-from nonsuch.networks.bitcoin.stratum2.channels import (
+from nonsuch.extras.bitcoin.pool.found_blocks import BLOCKS_KEPT_MAX
+from nonsuch.extras.bitcoin.pool.jobs import WORKS_MAX
+from nonsuch.extras.bitcoin.pool.reward_split import OUTPUT_MIN
+from nonsuch.extras.bitcoin.pool.settings import LEAST_DIFFICULTY, TAG_BYTES_MAX
+from nonsuch.extras.bitcoin.pool.settings import PoolSettings as BitcoinSettings
+from nonsuch.extras.bitcoin.pool.share_window import ADDRESSES_MAX
+from nonsuch.extras.bitcoin.pool.shares import TIMESTAMP_AHEAD_MAX
+from nonsuch.extras.bitcoin.pool.vardiff import FLOOD_SHARES_PER_SECOND
+from nonsuch.extras.bitcoin.pool.workers import WORKERS_MAX
+from nonsuch.extras.bitcoin.stratum import JOB_BYTES_MAX, REQUEST_BYTES_MAX, TEXT_MAX
+from nonsuch.extras.bitcoin.stratum2.channels import (
     CHANNELS_MAX,
     UNREAD_BYTES_MAX,
     UPDATE_SECONDS,
 )
-from nonsuch.networks.bitcoin.stratum2.link import CLOCK_SECONDS
-from nonsuch.networks.contest.blocks import NONCE_CHARACTERS_MAX
-from nonsuch.networks.contest.difficulty import BITS_MIN
-from nonsuch.networks.contest.judge import ANSWERS_MAX
-from nonsuch.networks.contest.marks import PARENTS_MAX
-from nonsuch.networks.contest.settings import ZERO_BITS_MAX, ContestSettings
-from nonsuch.networks.contest.wire import LINE_BYTES_MAX
+from nonsuch.extras.bitcoin.stratum2.link import CLOCK_SECONDS
+from nonsuch.extras.contest.blocks import NONCE_CHARACTERS_MAX
+from nonsuch.extras.contest.difficulty import BITS_MIN
+from nonsuch.extras.contest.judge import ANSWERS_MAX
+from nonsuch.extras.contest.marks import PARENTS_MAX
+from nonsuch.extras.contest.settings import ZERO_BITS_MAX, ContestSettings
+from nonsuch.extras.contest.wire import LINE_BYTES_MAX
+from nonsuch.live.sockets.connections import DIAL_SECONDS, KEEP_ALIVE_SECONDS, WRITE_BYTES_MAX
+from nonsuch.live.sockets.handshakes import HANDSHAKE_SECONDS, HANDSHAKES_MAX, PENDING_MAX
+from nonsuch.live.sockets.listeners import BACKLOG
 from nonsuch.networks.coordinator.coordinator import AGENTS_DESCRIBED_MAX
 from nonsuch.networks.coordinator.ledger import RECENT_BLOCKS
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings

@@ -26,8 +26,8 @@ from typing import get_args
 
 import nonsuch
 from nonsuch import registry
+from nonsuch.extras.play.manifest import is_shipped, menu
 from nonsuch.node import Effect, Event
-from nonsuch.play.manifest import is_shipped, menu
 from nonsuch.search.generators.javascript import block_source
 
 # A wheel with compiled code works only with a Pyodide of the same Python and platform. So change
@@ -42,7 +42,7 @@ LOCK, LIBRARY, WHEEL = "pyodide-lock.json", "python_stdlib.zip", "msgspec.whl"
 COMPILED = (LIBRARY, "packages")
 
 PACKAGE = Path(nonsuch.__file__).parent
-SHELL = PACKAGE / "play" / "page"
+SHELL = PACKAGE / "extras" / "play" / "page"
 DOWNLOADS = Path(sys.prefix) / f"pyodide-{PYODIDE}-msgspec-{MSGSPEC}"
 
 STRATEGY_NAMES = {

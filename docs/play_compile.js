@@ -22,7 +22,7 @@ HEAD = importlib.util.MAGIC_NUMBER + b"\\1" + bytes(11)
 # Compiled modules are larger than sources, so only those that a tab imports are compiled.
 sys.path.append(str(ROOT))
 sys.dont_write_bytecode = False
-importlib.import_module("nonsuch.play.manifest").menu()
+importlib.import_module("nonsuch.extras.play.manifest").menu()
 used = {getattr(each, "__file__", None) for each in list(sys.modules.values())}
 
 files = {}

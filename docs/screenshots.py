@@ -29,10 +29,10 @@ from typing import NamedTuple
 from PIL import Image
 from playwright.async_api import Browser, Page, async_playwright
 
+from nonsuch.extras.contest.player import ContestPlayer
+from nonsuch.extras.contest.wire import PlayerWire
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
-from nonsuch.networks.contest.player import ContestPlayer
-from nonsuch.networks.contest.wire import PlayerWire
 from nonsuch.support.text.program_name import PROGRAM_VARIABLE
 
 PICTURES = Path(__file__).parent / "pictures"

@@ -18,11 +18,11 @@ from random import Random
 
 from fuzz.mutation import mutated_streams, run
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.messages import Block, Hello, Unfinished
-from nonsuch.networks.contest.namechain_wire import NameChainWire
-from nonsuch.networks.contest.settings import ContestSettings
-from nonsuch.networks.contest.wire import LineWire, PlayerWire
+from nonsuch.extras.contest.contest import Contest
+from nonsuch.extras.contest.messages import Block, Hello, Unfinished
+from nonsuch.extras.contest.namechain_wire import NameChainWire
+from nonsuch.extras.contest.settings import ContestSettings
+from nonsuch.extras.contest.wire import LineWire, PlayerWire
 from nonsuch.node import Close, Connected, Received, Send, Started, Wire
 
 INPUT_BYTES_MAX = 3000

@@ -18,7 +18,7 @@ import msgspec
 
 from fuzz.mutation import mutate, run
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.bitcoin.messages import (
+from nonsuch.extras.bitcoin.messages import (
     Accepted,
     Answer,
     Authorize,
@@ -40,7 +40,7 @@ from nonsuch.networks.bitcoin.messages import (
     SubscribeExtranonce,
     SuggestDifficulty,
 )
-from nonsuch.networks.bitcoin.stratum import MinerWire, PoolWire
+from nonsuch.extras.bitcoin.stratum import MinerWire, PoolWire
 
 INPUT_BYTES_MAX = 4096
 

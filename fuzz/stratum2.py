@@ -20,16 +20,16 @@ from random import Random
 
 from fuzz.mutation import mutate, run
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.bitcoin.miner.link import Login
-from nonsuch.networks.bitcoin.miner.miner import StratumMiner
-from nonsuch.networks.bitcoin.node_messages import NewTemplate
-from nonsuch.networks.bitcoin.pool.pool import StratumPool
-from nonsuch.networks.bitcoin.pool.settings import PoolSettings
-from nonsuch.networks.bitcoin.scenarios.node import SimulatedNode
-from nonsuch.networks.bitcoin.stratum2 import codec, noise
-from nonsuch.networks.bitcoin.stratum2 import messages as v2
-from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
-from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
+from nonsuch.extras.bitcoin.miner.link import Login
+from nonsuch.extras.bitcoin.miner.miner import StratumMiner
+from nonsuch.extras.bitcoin.node_messages import NewTemplate
+from nonsuch.extras.bitcoin.pool.pool import StratumPool
+from nonsuch.extras.bitcoin.pool.settings import PoolSettings
+from nonsuch.extras.bitcoin.scenarios.node import SimulatedNode
+from nonsuch.extras.bitcoin.stratum2 import codec, noise
+from nonsuch.extras.bitcoin.stratum2 import messages as v2
+from nonsuch.extras.bitcoin.stratum2.keys import PoolAddress
+from nonsuch.extras.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
 from nonsuch.node import LOCAL, Connected, Core, Event, Received, Send, Started, Tick, Wire
 from nonsuch.sim.world import World
 

@@ -9,11 +9,11 @@ import pytest
 
 from nonsuch.cli.commands import run
 from nonsuch.errors import LocalError
-from nonsuch.live import httpclient
+from nonsuch.extras.bitcoin import httpclient
+from nonsuch.extras.bitcoin.bitcoind import rpc_client
+from nonsuch.extras.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.live.sockets.interfaces import look_up
 from nonsuch.live.sockets.outgoing import resolve_tcp
-from nonsuch.networks.bitcoin.bitcoind import rpc_client
-from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.support.text.addresses import (
     is_number,
     own_host,

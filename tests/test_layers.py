@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.play.manifest import is_shipped
+from nonsuch.extras.play.manifest import is_shipped
 
 PACKAGE = Path(__file__).parents[1] / "src" / "nonsuch"
 
@@ -104,7 +104,7 @@ EXTRAS = (
 
 INTO_EXTRAS = {
     # `nonsuch miner` also plays in a contest.
-    ("nonsuch.networks.pool.cli.miner", "nonsuch.networks.contest.cli.player"),
+    ("nonsuch.networks.pool.cli.miner", "nonsuch.extras.contest.cli.player"),
     # `nonsuch gossip --strategy` runs an attack of the studies.
     ("nonsuch.networks.gossip.cli.gossip", "nonsuch.study.loading"),
     ("nonsuch.networks.gossip.cli.gossip", "nonsuch.study.real_attacker"),
@@ -317,13 +317,13 @@ def test_a_tab_imports_only_what_it_has() -> None:
     story = """
 import sys
 before = set(sys.modules)
-from nonsuch.play.manifest import menu
+from nonsuch.extras.play.manifest import menu
 menu()
 print(*sys.modules.keys() - before)
 """
     done = subprocess.run([sys.executable, "-c", story], capture_output=True, text=True, check=True)
     loaded = set(done.stdout.split())
-    assert {"nonsuch.networks.bitcoin.fleets.simulated", "nonsuch.study.web.fleet"} <= loaded
+    assert {"nonsuch.extras.bitcoin.fleets.simulated", "nonsuch.study.web.fleet"} <= loaded
     assert [name for name in loaded if is_ours(name) and not is_shipped(name)] == []
     foreign = {name.partition(".")[0] for name in loaded if not is_ours(name)}
     assert not foreign & NOT_IN_A_TAB
@@ -361,16 +361,20 @@ print(*sys.modules.keys() - before)
         ("nonsuch.networks.race.client", "import asyncio", "a core leaves"),
         ("nonsuch.study.fast_engine", "from .cli import tables", "study may not import cli"),
         ("nonsuch.cli.options", "import nonsuch.networks.pool.wire", "through the registry"),
-        ("nonsuch.play.tab", "import nonsuch.live.tcp", "play may not import live"),
-        ("nonsuch.play.tab", "import nonsuch.networks.pool.pool", "through the registry"),
+        ("nonsuch.extras.play.tab", "import nonsuch.live.tcp", "play may not import live"),
+        ("nonsuch.extras.play.tab", "import nonsuch.networks.pool.pool", "through the registry"),
         ("nonsuch.fleets.liar", "import nonsuch.networks.pool.fleets", "through the registry"),
         ("nonsuch.scenarios.base", "from nonsuch.networks import pool", "through the registry"),
         ("nonsuch.web.api", "import nonsuch.study.web.rows", "through the registry"),
-        ("nonsuch.networks.race.node", "import nonsuch.class_lists.cells", "not import the extras"),
+        (
+            "nonsuch.networks.race.node",
+            "import nonsuch.extras.class_lists.cells",
+            "not import the extras",
+        ),
         ("nonsuch.networks.peer.cli.peer", "import nonsuch.study.loading", "not import the extras"),
         ("nonsuch.networks.race.cli.node", "from ..check import Node", "not import the extras"),
         ("nonsuch.cli.commands.up", "from . import check", "not import the extras"),
-        ("nonsuch.faces.com402", "import nonsuch.networks.bitcoin", "not import the extras"),
+        ("nonsuch.faces.com402", "import nonsuch.extras.bitcoin", "not import the extras"),
         ("nonsuch.networks.gossip.cli.gossip", "import nonsuch.study.theory", "the extras"),
         ("nonsuch.work.ranges", "from .target import Target", "nothing of ours"),
         (

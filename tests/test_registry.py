@@ -14,10 +14,10 @@ from tests.parts import plan_of, processes_of, simulated_of
 
 def test_each_folder_of_a_network_is_in_the_table():
     folders = (Path(nonsuch.__file__).parent / "networks").glob("*/__init__.py")
-    assert {each.parent.name for each in folders} == set(registry.BUILT_IN)
+    assert {each.parent.name for each in folders} == set(registry.CENTRE)
 
 
-@pytest.mark.parametrize("name", registry.BUILT_IN)
+@pytest.mark.parametrize("name", registry.built_in())
 def test_a_built_in_network_has_all_parts_in_its_folder(name):
     network, plan = registry.find(name), plan_of(name)
     scenarios = {each: network.load_class(at, Scenario) for each, at in network.scenarios.items()}

@@ -16,16 +16,20 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cache
 from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 
 from nonsuch.errors import LocalError
 
 __all__ = ["Command", "Network"]
 
-BUILT_IN = ("pool", "race", "peer", "gossip", "coordinator", "bitcoin", "contest")
+CENTRE = ("pool", "race", "peer", "gossip", "coordinator")
 """The folders in `networks/`, in the order in which lists show them."""
 
-USUAL = BUILT_IN[0]
+EXTRAS = ("nonsuch.extras.bitcoin", "nonsuch.extras.homework", "nonsuch.extras.contest")
+"""The packages with further declarations. An installation may leave their folder out."""
+
+USUAL = CENTRE[0]
 """The network that a command takes if a person names none."""
 
 GROUP = "nonsuch.networks"
@@ -62,6 +66,7 @@ class Network:
     - `roles`: classes based on `Role`, by their names in `nonsuch check`;
     - `picture`: a class based on `Part`, which makes the dashboard's rows of its facts;
     - `solver`: a function that has the network search for `nonsuch solve --pool`;
+    - `miner`: a function that `nonsuch miner` calls if it has reached this network, not a pool;
     - `search_client`: a function that makes the client for the `--pool` of other nodes;
     - `simulated_pool`: a function that adds such a pool, and its miners, to a scenario;
     - `records`: for each kind of node, the module that reads its journals of format 1;
@@ -91,6 +96,7 @@ class Network:
     search_client: str = ""
     verifiers: Mapping[str, str] = field(default_factory=dict)
     simulated_pool: str = ""
+    miner: str = ""
 
     @property
     def page(self) -> Path | None:
@@ -147,9 +153,17 @@ STUDY = Network("nonsuch.study", picture=".web.picture:StudyPart", view="web/pag
 
 
 @cache
+def own_declarations() -> tuple[Network, ...]:
+    """Those of this package. That of the homework has only a command and roles."""
+    extras = EXTRAS if find_spec("nonsuch.extras") else ()
+    packages = (*(f"nonsuch.networks.{name}" for name in CENTRE), *extras)
+    return tuple(import_module(package).NETWORK for package in packages)
+
+
+@cache
 def built_in() -> Mapping[str, Network]:
     """The networks of this package, by name."""
-    return {name: import_module(f"nonsuch.networks.{name}").NETWORK for name in BUILT_IN}
+    return {own.package.rpartition(".")[2]: own for own in own_declarations() if own.plan}
 
 
 @cache
@@ -161,7 +175,7 @@ def plug_ins() -> Mapping[str, Network]:
     for point in sorted(entry_points(group=GROUP), key=lambda point: (point.name, point.value)):
         try:
             with _plug_in_errors_as_local(point.name, point.value):
-                if point.name in (*BUILT_IN, "study", *loaded):
+                if point.name in (*built_in(), "study", *loaded):
                     raise ValueError("another network has this name")
                 loaded[point.name] = _validate_network(point.load())
         except LocalError as error:

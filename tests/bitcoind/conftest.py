@@ -2,7 +2,7 @@
 
 import pytest
 
-from nonsuch.networks.bitcoin.bitcoind import rpc_client
+from nonsuch.extras.bitcoin.bitcoind import rpc_client
 
 
 @pytest.fixture(autouse=True)

@@ -5,9 +5,9 @@ import contextlib
 import json
 from collections.abc import AsyncIterator, Callable
 
-from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
-from nonsuch.networks.bitcoin.bitcoind.rpc_server import COOKIE_USER, RpcServer
+from nonsuch.extras.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.extras.bitcoin.bitcoind.rpc_client import RpcNode
+from nonsuch.extras.bitcoin.bitcoind.rpc_server import COOKIE_USER, RpcServer
 from tests.ports import free_port
 
 PASSWORD = "secret"

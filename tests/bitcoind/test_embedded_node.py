@@ -12,14 +12,14 @@ import pytest
 pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.bitcoind import regtest
-from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
-from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
-from nonsuch.networks.bitcoin.bitcoind.rpc_methods import RpcError, RpcMethods
-from nonsuch.networks.bitcoin.bitcoind.rpc_server import RpcServer, write_cookie
-from nonsuch.networks.bitcoin.coinbase import height_push
-from nonsuch.networks.bitcoin.template import Template, read_template
+from nonsuch.extras.bitcoin.bitcoind import regtest
+from nonsuch.extras.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.extras.bitcoin.bitcoind.interface import NodeUnusable
+from nonsuch.extras.bitcoin.bitcoind.random_payments import ANYONE
+from nonsuch.extras.bitcoin.bitcoind.rpc_methods import RpcError, RpcMethods
+from nonsuch.extras.bitcoin.bitcoind.rpc_server import RpcServer, write_cookie
+from nonsuch.extras.bitcoin.coinbase import height_push
+from nonsuch.extras.bitcoin.template import Template, read_template
 from tests.bitcoind.nodes import served
 from tests.networks.bitcoin.answers import GENESIS
 from tests.networks.bitcoin.test_bitcoin_kernel import job_of, mined

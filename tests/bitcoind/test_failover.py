@@ -8,16 +8,16 @@ from collections.abc import AsyncIterator
 
 import pytest
 
+from nonsuch.extras.bitcoin.bitcoind.fallback import FallbackNode
+from nonsuch.extras.bitcoin.bitcoind.follower import follow
+from nonsuch.extras.bitcoin.bitcoind.interface import NodeUnusable
+from nonsuch.extras.bitcoin.bitcoind.rpc_client import STUCK_SECONDS, RpcNode
+from nonsuch.extras.bitcoin.pool import facts
+from nonsuch.extras.bitcoin.pool.pool import StratumPool
+from nonsuch.extras.bitcoin.pool.settings import PoolSettings
+from nonsuch.extras.bitcoin.stratum import PoolWire
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Listener
-from nonsuch.networks.bitcoin.bitcoind.fallback import FallbackNode
-from nonsuch.networks.bitcoin.bitcoind.follower import follow
-from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
-from nonsuch.networks.bitcoin.bitcoind.rpc_client import STUCK_SECONDS, RpcNode
-from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.pool import StratumPool
-from nonsuch.networks.bitcoin.pool.settings import PoolSettings
-from nonsuch.networks.bitcoin.stratum import PoolWire
 from nonsuch.node import LOCAL, Received
 from tests.bitcoind.nodes import answering, error, result
 from tests.live.nodes import HOST

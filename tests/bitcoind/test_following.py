@@ -9,19 +9,19 @@ import pytest
 
 pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
-from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.follower import follow
-from nonsuch.networks.bitcoin.bitcoind.interface import (
+from nonsuch.extras.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.extras.bitcoin.bitcoind.follower import follow
+from nonsuch.extras.bitcoin.bitcoind.interface import (
     METHODS,
     BitcoinNode,
     NodeUnusable,
     SubmitResult,
 )
-from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
-from nonsuch.networks.bitcoin.bitcoind.readiness import check_node
-from nonsuch.networks.bitcoin.bitcoind.rpc_methods import RpcMethods
-from nonsuch.networks.bitcoin.bitcoind.rpc_server import RpcServer
-from nonsuch.networks.bitcoin.node_messages import (
+from nonsuch.extras.bitcoin.bitcoind.random_payments import ANYONE
+from nonsuch.extras.bitcoin.bitcoind.readiness import check_node
+from nonsuch.extras.bitcoin.bitcoind.rpc_methods import RpcMethods
+from nonsuch.extras.bitcoin.bitcoind.rpc_server import RpcServer
+from nonsuch.extras.bitcoin.node_messages import (
     BlockAsked,
     BlockJudged,
     ChainAsked,
@@ -31,7 +31,7 @@ from nonsuch.networks.bitcoin.node_messages import (
     NodeTold,
     ToNode,
 )
-from nonsuch.networks.bitcoin.template import Template
+from nonsuch.extras.bitcoin.template import Template
 from tests.bitcoind.nodes import PASSWORD, served
 from tests.networks.bitcoin.test_bitcoin_kernel import job_of, mined
 

@@ -20,13 +20,13 @@ pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_ty
 import pbk
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.bitcoind import consensus
-from nonsuch.networks.bitcoin.bitcoind.block_store import MAGIC
-from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
-from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
-from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
-from nonsuch.networks.bitcoin.bitcoind.rpc_methods import RpcError, RpcMethods
+from nonsuch.extras.bitcoin.bitcoind import consensus
+from nonsuch.extras.bitcoin.bitcoind.block_store import MAGIC
+from nonsuch.extras.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.extras.bitcoin.bitcoind.interface import NodeUnusable
+from nonsuch.extras.bitcoin.bitcoind.random_payments import ANYONE
+from nonsuch.extras.bitcoin.bitcoind.regtest import Regtest
+from nonsuch.extras.bitcoin.bitcoind.rpc_methods import RpcError, RpcMethods
 from tests.live.disks import FullDisk
 
 Usage = namedtuple("Usage", "free")
@@ -240,7 +240,7 @@ def test_the_temporary_files_of_a_killed_node_are_removed_by_the_next(
     other = tmp_path / "temporary"
     killed = """
 import os
-from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
+from nonsuch.extras.bitcoin.bitcoind.regtest import Regtest
 Regtest()
 os._exit(1)
 """

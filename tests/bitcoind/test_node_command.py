@@ -12,13 +12,13 @@ import pytest
 
 pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
-from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
+from nonsuch.extras.bitcoin.bitcoind.rpc_client import RpcNode
 from tests import controls
 
 COMMAND = """
 import sys
 from pathlib import Path
-from nonsuch.networks.bitcoin.cli.bitcoin import node
+from nonsuch.extras.bitcoin.cli.bitcoin import node
 folder = Path(sys.argv[1])
 sys.exit(node(data=folder, cookie=folder / "cookie", port=0, transactions=2, json=True))
 """

@@ -3,8 +3,8 @@
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.bitcoind.readiness import check_node
-from nonsuch.networks.bitcoin.template import Template
+from nonsuch.extras.bitcoin.bitcoind.readiness import check_node
+from nonsuch.extras.bitcoin.template import Template
 from tests.networks.bitcoin.answers import leaving, template, weight_used
 from tests.networks.bitcoin.devices import OWNER, OWNER_SCRIPT
 

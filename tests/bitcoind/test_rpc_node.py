@@ -13,11 +13,11 @@ import pytest
 from msgspec import Raw
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.bitcoind import rpc_client
-from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, SubmitResult
-from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
-from nonsuch.networks.bitcoin.block import hash_text
-from nonsuch.networks.bitcoin.template import read_template
+from nonsuch.extras.bitcoin.bitcoind import rpc_client
+from nonsuch.extras.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, SubmitResult
+from nonsuch.extras.bitcoin.bitcoind.rpc_client import RpcNode
+from nonsuch.extras.bitcoin.block import hash_text
+from nonsuch.extras.bitcoin.template import read_template
 from nonsuch.work.puzzle import sha256d
 from tests.bitcoind.nodes import CHAIN, answering, asked, error, http, result
 from tests.networks.bitcoin.answers import answer

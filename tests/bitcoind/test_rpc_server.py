@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
+from nonsuch.extras.bitcoin.bitcoind import rpc_server as server_module
+from nonsuch.extras.bitcoin.bitcoind.rpc_server import RpcServer
 from nonsuch.live import httpserver
-from nonsuch.networks.bitcoin.bitcoind import rpc_server as server_module
-from nonsuch.networks.bitcoin.bitcoind.rpc_server import RpcServer
 from tests.bitcoind.nodes import served
 
 LOGIN = "Authorization: Basic X19jb29raWVfXzpzZWNyZXQ="

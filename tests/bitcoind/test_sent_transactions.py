@@ -15,13 +15,13 @@ from hypothesis import strategies as st
 pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.address import output_script
-from nonsuch.networks.bitcoin.bitcoind import dry_run, mempool
-from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
-from nonsuch.networks.bitcoin.bitcoind.rpc_methods import RpcError, RpcMethods
-from nonsuch.networks.bitcoin.bitcoind.templates import BlockBuilder
-from nonsuch.networks.bitcoin.bitcoind.transactions import InvalidTransaction, read_transaction
+from nonsuch.extras.bitcoin.address import output_script
+from nonsuch.extras.bitcoin.bitcoind import dry_run, mempool
+from nonsuch.extras.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.extras.bitcoin.bitcoind.random_payments import ANYONE
+from nonsuch.extras.bitcoin.bitcoind.rpc_methods import RpcError, RpcMethods
+from nonsuch.extras.bitcoin.bitcoind.templates import BlockBuilder
+from nonsuch.extras.bitcoin.bitcoind.transactions import InvalidTransaction, read_transaction
 from nonsuch.work.puzzle import sha256d
 from tests.networks.bitcoin.answers import Transaction
 from tests.networks.bitcoin.test_bitcoin_kernel import job_of, mined

@@ -7,11 +7,11 @@ import gc
 
 import pytest
 
-from nonsuch.networks.bitcoin.bitcoind import fallback
-from nonsuch.networks.bitcoin.bitcoind.fallback import FallbackNode
-from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, SubmitResult
-from nonsuch.networks.bitcoin.pool.facts import NodeChanged, SpareFailed
-from nonsuch.networks.bitcoin.template import Template
+from nonsuch.extras.bitcoin.bitcoind import fallback
+from nonsuch.extras.bitcoin.bitcoind.fallback import FallbackNode
+from nonsuch.extras.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, SubmitResult
+from nonsuch.extras.bitcoin.pool.facts import NodeChanged, SpareFailed
+from nonsuch.extras.bitcoin.template import Template
 from tests.networks.bitcoin.answers import template
 
 

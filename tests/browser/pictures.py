@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import random
 
-from nonsuch.registry import BUILT_IN
+from nonsuch.registry import built_in
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
 from tests.browser.stage import Row
@@ -33,7 +33,7 @@ Tables = dict[str, Table]
 
 def about(network: str, **more: object) -> Table:
     """What is watched."""
-    plan = Picture(About(network)).about if network in BUILT_IN else About(network)
+    plan = Picture(About(network)).about if network in built_in() else About(network)
     row: dict[str, object] = {
         "network": network,
         "role": plan.role,

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Page, expect
 
-from nonsuch.checking.html_report import page_of
+from nonsuch.extras.homework.html_report import page_of
 from tests.browser.conftest import Visit
 from tests.browser.pictures import STARTED, bitcoin, chain, coordinator, pool, race
 from tests.browser.stage import Row, Stage

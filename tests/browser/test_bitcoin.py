@@ -8,7 +8,7 @@ from itertools import pairwise
 import pytest
 from playwright.sync_api import expect
 
-from nonsuch.networks.bitcoin.cli.bitcoin import OWN_MINER
+from nonsuch.extras.bitcoin.cli.bitcoin import OWN_MINER
 from tests.browser.conftest import Visit, with_statistics
 from tests.browser.pictures import PAYS, STARTED, Tables, about, bitcoin, node
 from tests.browser.stage import Stage

@@ -25,7 +25,7 @@ import pytest
 from playwright.sync_api import Browser, Frame, FrameLocator, Locator, Page, expect
 
 from nonsuch import registry
-from nonsuch.play.launcher import launch_network
+from nonsuch.extras.play.launcher import launch_network
 from nonsuch.study.experiments import EXPERIMENTS
 from tests.browser.conftest import NO_STORAGE, TWO_ROWS
 from tests.browser.test_access import AXE, _violations
@@ -261,7 +261,7 @@ def test_on_a_phone_both_headers_together_take_two_rows(student):
         frame.evaluate("frame => frame.width = 1280")
 
 
-@pytest.mark.parametrize("name", registry.BUILT_IN)
+@pytest.mark.parametrize("name", registry.built_in())
 def test_each_network_obeys_its_buttons(student, name):
     student.go("Networks")
     student.play.get_by_label("Network", exact=True).select_option(name)
@@ -302,7 +302,7 @@ def test_scenarios_have_the_same_traces_as_here(student):
         exec(TRACES, {})
     student.play.locator("#printed", has_text="the end").wait_for()
     assert student.play.locator("#printed").text_content() == f"{here.getvalue()}the end\n"
-    assert here.getvalue().count("\n") == len(registry.BUILT_IN) + 2  # `relay` and `batches`
+    assert here.getvalue().count("\n") == len(registry.built_in()) + 2  # `relay` and `batches`
 
 
 def test_a_tab_has_other_hash_functions_and_says_that_it_lacks_scrypt(student):

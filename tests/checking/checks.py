@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from nonsuch.checking.results import PROGRAM, CheckReport, LoggedMessage, Result, Verdict, details
-from nonsuch.checking.runner import CheckOrder, check
-from nonsuch.cli.commands.check import role_named
+from nonsuch.extras.homework.cli.check import role_named
+from nonsuch.extras.homework.runner import CheckOrder, check
 from tests.test_readme import ROOT
 
 PROGRAMS = Path(__file__).parent / "programs"

@@ -8,11 +8,10 @@ import pytest
 
 from nonsuch import Target
 from nonsuch.checking import Role, histories, step
-from nonsuch.checking.runner import CheckOrder, check
-from nonsuch.networks.coordinator.check import agent_histories, coordinator, coordinator_histories
-from nonsuch.networks.coordinator.check.agent import _MockCoordinator
-from nonsuch.networks.coordinator.check.coordinator import CoordinatorRole
-from nonsuch.networks.coordinator.check.coordinator_histories import (
+from nonsuch.extras.homework.coordinator import agent_histories, coordinator, coordinator_histories
+from nonsuch.extras.homework.coordinator.agent import _MockCoordinator
+from nonsuch.extras.homework.coordinator.coordinator import CoordinatorRole
+from nonsuch.extras.homework.coordinator.coordinator_histories import (
     Departure,
     Joins,
     Leaves,
@@ -21,8 +20,9 @@ from nonsuch.networks.coordinator.check.coordinator_histories import (
     Solves,
     Waits,
 )
-from nonsuch.networks.coordinator.check.history_player import AgentsPlayer, _forge_answer
-from nonsuch.networks.coordinator.check.model import misses_a_header
+from nonsuch.extras.homework.coordinator.history_player import AgentsPlayer, _forge_answer
+from nonsuch.extras.homework.coordinator.model import misses_a_header
+from nonsuch.extras.homework.runner import CheckOrder, check
 from nonsuch.networks.coordinator.header import STOCK_TARGET, Header
 from nonsuch.search.shortcuts import first
 from nonsuch.support.system.sockets import closed_socket_flags

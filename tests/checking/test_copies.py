@@ -12,8 +12,8 @@ from contextlib import closing
 
 import pytest
 
-from nonsuch.checking.marking import safe_copy
-from nonsuch.checking.marking.archives import Unreadable
+from nonsuch.extras.homework.marking import safe_copy
+from nonsuch.extras.homework.marking.archives import Unreadable
 from nonsuch.support.system.files import remove_foreign_folder
 from tests.checking.course_systems import zipped
 from tests.checking.test_downloads import MINER, chosen, handed_in, in_copies

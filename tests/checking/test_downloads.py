@@ -11,10 +11,10 @@ from importlib import resources
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.checking.marking import safe_copy
-from nonsuch.checking.marking.download import open_download
-from nonsuch.checking.marking.submissions import submissions_in
-from nonsuch.checking.marking.workspace import Workspace
+from nonsuch.extras.homework.marking import safe_copy
+from nonsuch.extras.homework.marking.download import open_download
+from nonsuch.extras.homework.marking.submissions import submissions_in
+from nonsuch.extras.homework.marking.workspace import Workspace
 from tests.checking.course_systems import zipped
 
 MINER = "pool_miner.py"

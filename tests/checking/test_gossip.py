@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError, Target
-from nonsuch.networks.gossip.check.prepared_blocks import GENESIS, HARDEST, branch, just_above
-from nonsuch.networks.gossip.check.role import GossipMiner
+from nonsuch.extras.homework.gossip.prepared_blocks import GENESIS, HARDEST, branch, just_above
+from nonsuch.extras.homework.gossip.role import GossipMiner
 from tests.checking.checks import CROWD, all_checked, assert_named, checked, homework, python
 from tests.cli.conftest import run_here
 

@@ -6,16 +6,16 @@ import pytest
 
 from nonsuch import Target
 from nonsuch.checking import histories
-from nonsuch.networks.gossip.check.histories import (
+from nonsuch.extras.homework.gossip.histories import (
     Arrival,
     Grows,
     Plain,
     Repeats,
 )
-from nonsuch.networks.gossip.check.model import ModelTree, ParentFault
-from nonsuch.networks.gossip.check.prepared_blocks import block_of
-from nonsuch.networks.gossip.check.prepared_tree import BRANCHES, chain_of
-from nonsuch.networks.gossip.check.role import GossipMiner
+from nonsuch.extras.homework.gossip.model import ModelTree, ParentFault
+from nonsuch.extras.homework.gossip.prepared_blocks import block_of
+from nonsuch.extras.homework.gossip.prepared_tree import BRANCHES, chain_of
+from nonsuch.extras.homework.gossip.role import GossipMiner
 from tests.checking.checks import CROWD, all_checked, assert_named, checked, python
 
 TARGET, EASY = Target(2**235), Target(2**250)

@@ -5,8 +5,8 @@ import html
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.class_lists.class_list import read_list
-from nonsuch.class_lists.gradebook import Grade, Gradebook, gradebook_bytes
+from nonsuch.extras.class_lists.class_list import read_list
+from nonsuch.extras.class_lists.gradebook import Grade, Gradebook, gradebook_bytes
 from tests.checking import course_systems as systems
 from tests.cli import test_contest_gradebook as contest
 

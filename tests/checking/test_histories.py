@@ -1,10 +1,10 @@
 """Random histories: their seeds, the shortest one that fails, and their points."""
 
 from nonsuch.checking import Role, Wrong, history_step, step
-from nonsuch.checking.grader_reports import gradescope_of
-from nonsuch.checking.html_report import page_of
 from nonsuch.checking.results import details
-from nonsuch.checking.runner import CheckOrder, check
+from nonsuch.extras.homework.grader_reports import gradescope_of
+from nonsuch.extras.homework.html_report import page_of
+from nonsuch.extras.homework.runner import CheckOrder, check
 from tests.checking.checks import assert_named, python
 from tests.checking.echoes import Echo
 

@@ -7,7 +7,7 @@ import psutil
 import pytest
 
 from nonsuch.checking.resource_limits import MIB
-from nonsuch.checking.runner import CheckOrder, check
+from nonsuch.extras.homework.runner import CheckOrder, check
 from tests.checking.checks import PROGRAMS, assert_named
 from tests.checking.echoes import Echo
 from tests.checking.test_class import COMMAND, checker, hand_in, table

@@ -7,10 +7,10 @@ import sys
 import pytest
 
 from nonsuch.checking import Advice, Wrong
-from nonsuch.cli.commands.check import role_named
-from nonsuch.networks.pool.check.connection import LAST, TEXT, WINNER, hash_of, hashes
-from nonsuch.networks.pool.check.heartbeats import Beat, check_beats
-from nonsuch.networks.pool.check.miner import HIGH
+from nonsuch.extras.homework.cli.check import role_named
+from nonsuch.extras.homework.pool.connection import LAST, TEXT, WINNER, hash_of, hashes
+from nonsuch.extras.homework.pool.heartbeats import Beat, check_beats
+from nonsuch.extras.homework.pool.miner import HIGH
 from tests.checking.checks import NONSUCH, all_checked, assert_named, checked, homework, python
 from tests.cli.conftest import run_here
 

@@ -6,12 +6,12 @@ import shlex
 import pytest
 
 from nonsuch.checking import histories
-from nonsuch.networks.pool.check import client_histories, miner_histories
-from nonsuch.networks.pool.check.client import USUAL_JOB, ClientRole
-from nonsuch.networks.pool.check.client_histories import PoolReply, TypedJob, Wording
-from nonsuch.networks.pool.check.connection import hash_of, hashes
-from nonsuch.networks.pool.check.miner import MinerRole
-from nonsuch.networks.pool.check.miner_histories import LONG_TEXT, LONG_WINNER, Request, Together
+from nonsuch.extras.homework.pool import client_histories, miner_histories
+from nonsuch.extras.homework.pool.client import USUAL_JOB, ClientRole
+from nonsuch.extras.homework.pool.client_histories import PoolReply, TypedJob, Wording
+from nonsuch.extras.homework.pool.connection import hash_of, hashes
+from nonsuch.extras.homework.pool.miner import MinerRole
+from nonsuch.extras.homework.pool.miner_histories import LONG_TEXT, LONG_WINNER, Request, Together
 from tests.checking.checks import CROWD, all_checked, assert_named, checked, python
 
 MINERS = {

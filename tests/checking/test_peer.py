@@ -16,14 +16,14 @@ from pathlib import Path
 import pytest
 
 from nonsuch.checking import Wrong
-from nonsuch.networks.peer.check import block_rules
-from nonsuch.networks.peer.check.answer_parser import (
+from nonsuch.extras.homework.peer import block_rules
+from nonsuch.extras.homework.peer.answer_parser import (
     MessageSplitter,
     RawBlock,
     RawChain,
     RawMessage,
 )
-from nonsuch.networks.peer.check.steps import PeerRole
+from nonsuch.extras.homework.peer.steps import PeerRole
 from tests.checking.checks import CROWD, NONSUCH, checked, python, told
 from tests.needs import IPV6
 

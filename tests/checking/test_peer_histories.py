@@ -8,11 +8,10 @@ from itertools import pairwise
 import pytest
 
 from nonsuch.checking import Wrong, histories
-from nonsuch.checking.runner import CheckOrder, check
-from nonsuch.networks.peer.check import block_rules, history_player
-from nonsuch.networks.peer.check.answer_parser import RawBlock, RawChain, new_content
-from nonsuch.networks.peer.check.forgeries import Fault, forged
-from nonsuch.networks.peer.check.histories import (
+from nonsuch.extras.homework.peer import block_rules, history_player
+from nonsuch.extras.homework.peer.answer_parser import RawBlock, RawChain, new_content
+from nonsuch.extras.homework.peer.forgeries import Fault, forged
+from nonsuch.extras.homework.peer.histories import (
     BRANCH_BLOCKS,
     FAULTS,
     FORMS,
@@ -26,8 +25,9 @@ from nonsuch.networks.peer.check.histories import (
     Tries,
     possible,
 )
-from nonsuch.networks.peer.check.model import ChainModel
-from nonsuch.networks.peer.check.steps import HISTORIES, PeerRole
+from nonsuch.extras.homework.peer.model import ChainModel
+from nonsuch.extras.homework.peer.steps import HISTORIES, PeerRole
+from nonsuch.extras.homework.runner import CheckOrder, check
 from nonsuch.networks.peer.original import next_proof, proves
 from tests.checking.checks import CROWD, assert_named, python, told
 

@@ -7,10 +7,10 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.checking import Trial, Wrong, histories
-from nonsuch.networks.pool.check import pool_histories
-from nonsuch.networks.pool.check.connection import LAST, TEXT, WINNER, hash_of
-from nonsuch.networks.pool.check.pool import PoolRole
-from nonsuch.networks.pool.check.shard_coverage import LARGE_WINNERS, CheckedJob, PoolRule
+from nonsuch.extras.homework.pool import pool_histories
+from nonsuch.extras.homework.pool.connection import LAST, TEXT, WINNER, hash_of
+from nonsuch.extras.homework.pool.pool import PoolRole
+from nonsuch.extras.homework.pool.shard_coverage import LARGE_WINNERS, CheckedJob, PoolRule
 from nonsuch.networks.pool.liteminer.gob import GobMessage, MessageType
 from nonsuch.work.presets import liteminer
 from tests.checking.checks import all_checked, assert_named, checked, python

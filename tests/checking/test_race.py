@@ -10,7 +10,7 @@ import pytest
 
 from nonsuch import Target
 from nonsuch.checking import Wrong
-from nonsuch.networks.race.check.entry_mistakes import FinishedRace, check_times
+from nonsuch.extras.homework.race.entry_mistakes import FinishedRace, check_times
 from tests.checking.checks import CROWD, assert_named, checked, python, told
 from tests.ports import free_ports
 

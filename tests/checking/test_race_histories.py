@@ -9,8 +9,7 @@ from dataclasses import replace
 import pytest
 
 from nonsuch.checking import histories
-from nonsuch.checking.runner import CheckOrder, check
-from nonsuch.networks.race.check.histories import (
+from nonsuch.extras.homework.race.histories import (
     FORMS,
     LONG_FORM,
     MockText,
@@ -20,7 +19,8 @@ from nonsuch.networks.race.check.histories import (
     new_texts,
     playable_events,
 )
-from nonsuch.networks.race.check.role import RaceRole
+from nonsuch.extras.homework.race.role import RaceRole
+from nonsuch.extras.homework.runner import CheckOrder, check
 from nonsuch.work import presets
 from tests.checking.checks import CROWD, assert_named, python
 from tests.checking.test_race import EASY

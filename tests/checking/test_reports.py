@@ -5,7 +5,7 @@ import json
 import junitparser
 import pytest
 
-from nonsuch.checking.grader_reports import gradescope_of, junit_of
+from nonsuch.extras.homework.grader_reports import gradescope_of, junit_of
 from tests.checking.checks import NASTY, every_verdict
 
 

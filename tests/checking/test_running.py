@@ -15,12 +15,12 @@ import pytest
 
 from nonsuch import LocalError, Target, registry
 from nonsuch.checking import Advice, Role, Wrong, step
-from nonsuch.checking.grader_reports import gradescope_of, junit_of
-from nonsuch.checking.html_report import page_of
 from nonsuch.checking.results import details
-from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.checking.trial import Setup, Trial
-from nonsuch.cli.commands.check import role_named
+from nonsuch.extras.homework.cli.check import role_named
+from nonsuch.extras.homework.grader_reports import gradescope_of, junit_of
+from nonsuch.extras.homework.html_report import page_of
+from nonsuch.extras.homework.runner import CheckOrder, check
 from nonsuch.support.system.sockets import reset_at_close
 from tests.checking.checks import CROWD, assert_named, python
 from tests.checking.echoes import Echo, Fixed

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.checking.marking.authors import AuthorFinder
-from nonsuch.checking.marking.download import open_download
-from nonsuch.checking.marking.submission_names import label_of
-from nonsuch.checking.marking.submissions import Submission, submissions_in
-from nonsuch.class_lists.class_list import read_list
+from nonsuch.extras.class_lists.class_list import read_list
+from nonsuch.extras.homework.marking.authors import AuthorFinder
+from nonsuch.extras.homework.marking.download import open_download
+from nonsuch.extras.homework.marking.submission_names import label_of
+from nonsuch.extras.homework.marking.submissions import Submission, submissions_in
 from tests.checking.course_systems import (
     ENGLISH,
     GERMAN,

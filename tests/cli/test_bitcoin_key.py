@@ -11,7 +11,7 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.bitcoin.cli.stratum2_key import KeyMade, KeyNotKept, StratumVersions
+from nonsuch.extras.bitcoin.cli.stratum2_key import KeyMade, KeyNotKept, StratumVersions
 from tests.cli.conftest import run_here
 
 pytest.importorskip("coincurve", reason="needs the extra stratum2", exc_type=ImportError)
@@ -23,7 +23,7 @@ PUBLIC, SECRET = DATA["example_keys"]["public"], DATA["example_keys"]["secret"]
 
 @pytest.fixture
 def _without_extra(monkeypatch: pytest.MonkeyPatch) -> None:
-    package = "nonsuch.networks.bitcoin.stratum2"
+    package = "nonsuch.extras.bitcoin.stratum2"
     monkeypatch.setitem(sys.modules, "coincurve", None)
     for name in ("noise", "wires"):
         monkeypatch.delitem(sys.modules, f"{package}.{name}")

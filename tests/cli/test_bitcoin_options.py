@@ -6,8 +6,8 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.cli.serving import journal_path
-from nonsuch.networks.bitcoin.cli.node_access import nodes_at
-from nonsuch.networks.bitcoin.cli.pool import journal_names
+from nonsuch.extras.bitcoin.cli.node_access import nodes_at
+from nonsuch.extras.bitcoin.cli.pool import journal_names
 
 
 def test_blocks_of_a_test_chain_are_not_in_the_journal_of_the_real_one() -> None:

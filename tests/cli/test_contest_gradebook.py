@@ -12,10 +12,10 @@ import re
 
 import pytest
 
-from nonsuch.networks.contest.cli.lists.people import read_people
-from nonsuch.networks.contest.cli.marks_files import MarksFiles
-from nonsuch.networks.contest.controls import NewRound
-from nonsuch.networks.contest.marks import FAST
+from nonsuch.extras.contest.cli.lists.people import read_people
+from nonsuch.extras.contest.cli.marks_files import MarksFiles
+from nonsuch.extras.contest.controls import NewRound
+from nonsuch.extras.contest.marks import FAST
 from tests.networks.contest.room import Room
 
 MARKS = {"anna": 3.2, "ben": 0.0}

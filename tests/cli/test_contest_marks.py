@@ -10,11 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.live.journal import Journal
-from nonsuch.networks.contest import facts
-from nonsuch.networks.contest.cli.file_audit import read_task
-from nonsuch.networks.contest.cli.marks_files import MarksFiles
-from nonsuch.networks.contest.cli.marks_tables import (
+from nonsuch.extras.contest import facts
+from nonsuch.extras.contest.cli.file_audit import read_task
+from nonsuch.extras.contest.cli.marks_files import MarksFiles
+from nonsuch.extras.contest.cli.marks_tables import (
     CHAIN,
     GRADEBOOK,
     JOURNAL,
@@ -22,13 +21,14 @@ from nonsuch.networks.contest.cli.marks_tables import (
     SCORES,
     tables_of,
 )
-from nonsuch.networks.contest.controls import Finish, NewRound
-from nonsuch.networks.contest.marks import FAST, Results
-from nonsuch.networks.contest.namechain_wire import NameChainWire
-from nonsuch.networks.contest.records import decode_record, encode_record
-from nonsuch.networks.contest.student_matching import Person
+from nonsuch.extras.contest.controls import Finish, NewRound
+from nonsuch.extras.contest.marks import FAST, Results
+from nonsuch.extras.contest.namechain_wire import NameChainWire
+from nonsuch.extras.contest.records import decode_record, encode_record
+from nonsuch.extras.contest.student_matching import Person
+from nonsuch.live.journal import Journal
 from nonsuch.node import Persist
-from nonsuch.support.text.csv_files import as_text, from_text
+from nonsuch.support.text.spreadsheet_cells import as_text, from_text
 from tests.networks.bench import Disk
 from tests.networks.contest.room import EASY, Room, found
 

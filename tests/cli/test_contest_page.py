@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from nonsuch.networks.contest.cli.dashboard import lasting_token
+from nonsuch.extras.contest.cli.dashboard import lasting_token
 
 
 def test_the_lecturers_link_stays_the_same_after_a_restart(tmp_path):

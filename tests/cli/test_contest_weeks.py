@@ -6,9 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from nonsuch import LocalError
-from nonsuch.class_lists.columns import GUESSED, Chosen
-from nonsuch.networks.contest import facts
-from nonsuch.networks.contest.cli.lists.people import read_people
+from nonsuch.extras.class_lists.columns import GUESSED, Chosen
+from nonsuch.extras.contest import facts
+from nonsuch.extras.contest.cli.lists.people import read_people
 from tests.cli.test_student_lists import LISTS
 from tests.cli.test_students import written
 from tests.networks.contest.room import Room

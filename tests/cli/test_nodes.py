@@ -9,8 +9,8 @@ from datetime import datetime
 import pytest
 
 from nonsuch.cli.access import HostPort
-from nonsuch.networks.bitcoin.cli import miner as bitcoinminer
-from nonsuch.networks.bitcoin.miner.share_counts import MinerStatistics
+from nonsuch.extras.bitcoin.cli import miner as bitcoinminer
+from nonsuch.extras.bitcoin.miner.share_counts import MinerStatistics
 from nonsuch.networks.coordinator import cli as coordinator
 from nonsuch.networks.coordinator.facts import BlockAccepted
 from nonsuch.networks.coordinator.statistics import CoordinatorStatistics, SessionStatistics

@@ -9,11 +9,11 @@ import socket
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.networks.bitcoin.cli import notifications
-from nonsuch.networks.bitcoin.cli.node_access import NodeAwaited
-from nonsuch.networks.bitcoin.cli.notification_texts import HELD_SECONDS, Notices
-from nonsuch.networks.bitcoin.cli.notifications import NoticeFailed, Notifier
-from nonsuch.networks.bitcoin.pool import facts
+from nonsuch.extras.bitcoin.cli import notifications
+from nonsuch.extras.bitcoin.cli.node_access import NodeAwaited
+from nonsuch.extras.bitcoin.cli.notification_texts import HELD_SECONDS, Notices
+from nonsuch.extras.bitcoin.cli.notifications import NoticeFailed, Notifier
+from nonsuch.extras.bitcoin.pool import facts
 from tests.live.services import Telegram, served
 from tests.processes.conftest import EVENT_SECONDS
 

@@ -13,7 +13,7 @@ import pytest
 import nonsuch
 from nonsuch import LocalError
 from nonsuch.cli.commands import app
-from nonsuch.networks.bitcoin.difficulty import read_difficulty
+from nonsuch.extras.bitcoin.difficulty import read_difficulty
 from nonsuch.support.basics.numerals import numeral
 from nonsuch.support.text.quantities import parse_decimal, parse_number, parse_quantity
 from tests.numerals import CASES, TABLE

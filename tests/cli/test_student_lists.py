@@ -13,10 +13,11 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.class_lists.identity import Identity
-from nonsuch.networks.contest.cli.students import Chosen, facts_of, read_people
-from nonsuch.support.text import csv_files
-from nonsuch.support.text.csv_files import as_text, from_text, read_table, table_bytes
+from nonsuch.extras.class_lists import csv_files
+from nonsuch.extras.class_lists.csv_files import read_table, table_bytes
+from nonsuch.extras.class_lists.identity import Identity
+from nonsuch.extras.contest.cli.students import Chosen, facts_of, read_people
+from nonsuch.support.text.spreadsheet_cells import as_text, from_text
 from tests.cli.test_students import kept, written
 
 LISTS = Path(__file__).parents[1] / "data" / "lists"

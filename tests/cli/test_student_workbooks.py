@@ -10,10 +10,10 @@ import pytest
 import xlsxwriter
 
 from nonsuch import LocalError
-from nonsuch.class_lists.class_list import read_list
-from nonsuch.class_lists.table_layout import layout_of
-from nonsuch.networks.contest.cli.students import read_people
-from nonsuch.support.text.csv_files import readings_of
+from nonsuch.extras.class_lists.class_list import read_list
+from nonsuch.extras.class_lists.csv_files import readings_of
+from nonsuch.extras.class_lists.table_layout import layout_of
+from nonsuch.extras.contest.cli.students import read_people
 from tests.cli.test_student_lists import FORMS, LISTS, TWO, sample
 from tests.cli.test_students import written
 
@@ -126,7 +126,7 @@ def test_a_damaged_workbook_is_an_error_with_advice(tmp_path):
 @pytest.mark.slow
 def test_a_csv_file_does_not_load_openpyxl():
     code = (
-        "import pathlib, sys; from nonsuch.class_lists.class_list import read_list;"
+        "import pathlib, sys; from nonsuch.extras.class_lists.class_list import read_list;"
         "read_list(pathlib.Path(sys.argv[1])); assert 'openpyxl' not in sys.modules"
     )
     subprocess.run([sys.executable, "-c", code, sample("zoom")], check=True, timeout=100)

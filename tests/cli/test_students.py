@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.class_lists.rows import STUDENTS_MAX
-from nonsuch.networks.contest.cli.lists.codes import CODE_DIGITS
-from nonsuch.networks.contest.cli.students import read_people
+from nonsuch.extras.class_lists.rows import STUDENTS_MAX
+from nonsuch.extras.contest.cli.lists.codes import CODE_DIGITS
+from nonsuch.extras.contest.cli.students import read_people
 
 NAMES = ["Anna Müller", "Çağla O'Neill", "Jean-Luc de la Tour"]
 

@@ -22,7 +22,7 @@ from nonsuch.cli.access import Access, HostPort
 from nonsuch.cli.commands import _print_error
 from nonsuch.cli.facts import Listening
 from nonsuch.cli.logs import fact_logger
-from nonsuch.networks.bitcoin.pool import facts as bitcoin
+from nonsuch.extras.bitcoin.pool import facts as bitcoin
 from nonsuch.networks.pool.cli import submit
 from nonsuch.networks.pool.cli.progress import _job_bar_state, format_miners, format_silence
 from nonsuch.networks.pool.cli.requests import SentRequest

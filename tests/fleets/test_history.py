@@ -67,7 +67,7 @@ def shown(fleet: SimulatedFleet) -> dict[str, object]:
     return {name: rows for name, rows in whole.items() if name not in ("about", "marks")}
 
 
-@pytest.mark.parametrize("network", registry.BUILT_IN)
+@pytest.mark.parametrize("network", registry.built_in())
 async def test_moving_the_clock_does_not_change_what_a_seed_gives(network: str) -> None:
     moved: list[Observation] = []
     fleet = await started(network, hear=moved.append)

@@ -36,7 +36,7 @@ async def played(name: str, code: str, folder: Path, seconds: float) -> Simulate
     return fleet
 
 
-@pytest.mark.parametrize("name", registry.BUILT_IN)
+@pytest.mark.parametrize("name", registry.built_in())
 async def test_the_sample_runs_in_every_network(name, tmp_path):
     fleet = await played(name, SAMPLE, tmp_path, 200)
     assert fleet.about().title.endswith(f"seed 1; {fleet.plan.name(2)} runs node.py")

@@ -10,8 +10,8 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.errors import LocalError
+from nonsuch.extras.bitcoin.web import rows as bitcoin_rows
 from nonsuch.fleets.simulated import SimulatedFleet
-from nonsuch.networks.bitcoin.web import rows as bitcoin_rows
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.pool.web import rows as pool_rows
 from nonsuch.networks.race.web import rows as race_rows

@@ -8,7 +8,7 @@ from contextlib import suppress
 import pytest
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.live.httpclient import HttpClient, HttpReply
+from nonsuch.extras.bitcoin.httpclient import HttpClient, HttpReply
 from nonsuch.support.text.addresses import parse_url
 
 PORTS = {"http": 80, "https": 443}

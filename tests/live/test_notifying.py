@@ -7,7 +7,7 @@ import math
 
 import pytest
 
-from nonsuch.live.notifications import (
+from nonsuch.extras.bitcoin.notifications import (
     RETRY_AFTER_MAX,
     TRIES_MAX,
     WAITING_MAX,

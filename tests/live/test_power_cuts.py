@@ -13,11 +13,11 @@ from contextlib import closing, suppress
 
 import pytest
 
+from nonsuch.extras.bitcoin.bitcoind.block_store import BlockStore
 from nonsuch.live.journal import Journal
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend, restore
 from nonsuch.live.journal.file import JournalChanged
-from nonsuch.networks.bitcoin.bitcoind.block_store import BlockStore
 from nonsuch.networks.race.ledgers.json_file import JsonLedger
 from nonsuch.networks.race.ledgers.sqlite_file import SqliteLedger
 from nonsuch.node import Persist

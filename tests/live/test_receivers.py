@@ -12,9 +12,9 @@ import psutil
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live.httpclient import HttpReply
-from nonsuch.live.notification_targets import CommandReceiver, WebReceiver, outcome_of
-from nonsuch.live.notifications import TEXT_CHARACTERS_MAX, Outbox, SendOutcome
+from nonsuch.extras.bitcoin.httpclient import HttpReply
+from nonsuch.extras.bitcoin.notification_targets import CommandReceiver, WebReceiver, outcome_of
+from nonsuch.extras.bitcoin.notifications import TEXT_CHARACTERS_MAX, Outbox, SendOutcome
 from tests.live.services import Chat, Discord, Ntfy, Telegram, served
 from tests.ports import free_port
 

@@ -19,12 +19,12 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import LocalError
+from nonsuch.extras.bitcoin.bitcoind.interface import NodeWrong
+from nonsuch.extras.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.live import tcp
 from nonsuch.live.driver import Node
 from nonsuch.live.sockets import handshakes
 from nonsuch.live.tcp import Address, Connection
-from nonsuch.networks.bitcoin.bitcoind.interface import NodeWrong
-from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.node import (
     Close,
     Connected,

@@ -7,8 +7,8 @@ import asyncio
 import sys
 
 from nonsuch.checking import Role, step
-from nonsuch.checking.runner import CheckOrder, check
 from nonsuch.checking.shared_resources import shared_resources
+from nonsuch.extras.homework.runner import CheckOrder, check
 
 PROGRAM = """
 import socket, sys

@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from nonsuch.checking.runner import CheckOrder, check
+from nonsuch.extras.homework.runner import CheckOrder, check
 from nonsuch.support.system import interruptible_waits
 from nonsuch.support.system.clock import Stopwatch
 from nonsuch.support.system.timers import Timer, timeout

@@ -134,7 +134,7 @@ def test_a_pool_that_loses_a_miner_finds_the_lowest_hash():
     assert len(bars) - len(lost) == len(pool.table("shards"))
 
 
-@pytest.mark.parametrize("name", registry.BUILT_IN)
+@pytest.mark.parametrize("name", registry.built_in())
 def test_the_seed_decides_the_events_however_time_is_cut(name):
     whole, cut, other = (Simulation(name, nodes=2, seed=seed) for seed in (7, 7, 8))
     whole.run(12)

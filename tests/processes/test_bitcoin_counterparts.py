@@ -18,8 +18,8 @@ from tempfile import TemporaryDirectory
 import platformdirs
 import pytest
 
-from nonsuch.networks.bitcoin.bitcoind.readiness import Readiness, check_node
-from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
+from nonsuch.extras.bitcoin.bitcoind.readiness import Readiness, check_node
+from nonsuch.extras.bitcoin.bitcoind.rpc_client import RpcNode
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network
 

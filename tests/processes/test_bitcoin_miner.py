@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.networks.bitcoin.messages import (
+from nonsuch.extras.bitcoin.messages import (
     Accepted,
     Authorize,
     Code,
@@ -25,7 +25,7 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribe,
     Subscribed,
 )
-from nonsuch.networks.bitcoin.stratum import MinerWire, PoolWire
+from nonsuch.extras.bitcoin.stratum import MinerWire, PoolWire
 from nonsuch.search.backends import shares_words
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 

@@ -11,10 +11,10 @@ import sys
 import pytest
 from msgspec.structs import replace
 
+from nonsuch.extras.bitcoin.messages import Accepted, Authorize, Subscribe
+from nonsuch.extras.bitcoin.pool.records import BlockShared, decode_record, encode_record
 from nonsuch.live.journal import Journal
 from nonsuch.live.journal.backups import records_of
-from nonsuch.networks.bitcoin.messages import Accepted, Authorize, Subscribe
-from nonsuch.networks.bitcoin.pool.records import BlockShared, decode_record, encode_record
 from nonsuch.node import Persist
 from tests.cli.conftest import run_here
 from tests.live.services import Telegram, served

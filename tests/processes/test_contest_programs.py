@@ -19,7 +19,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.networks.contest.cli.students import read_people
+from nonsuch.extras.contest.cli.students import read_people
 from tests import controls
 from tests.cli.conftest import run_here
 from tests.ports import free_port

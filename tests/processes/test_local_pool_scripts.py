@@ -142,7 +142,7 @@ def test_its_nodes_start_without_what_a_short_job_does_not_need(monkeypatch):
     monkeypatch.setattr(LocalProcesses, "_on_output_line", note)
     with nonsuch.LocalPool(1) as pool:
         assert pool.submit("hello", upto=999).result(60) == nonsuch.solve("hello", 999)
-    searcher, contest = "nonsuch.search.searcher", "nonsuch.networks.contest.player"
+    searcher, contest = "nonsuch.search.searcher", "nonsuch.extras.contest.player"
     watched = {"rich", "starlette", searcher, contest}
     assert imported["pool"] & {*watched, "llvmlite", "sqlite3"} == {"sqlite3"}
     assert imported["miner-1"] & watched == {searcher}

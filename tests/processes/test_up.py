@@ -23,9 +23,9 @@ import psutil
 import pytest
 
 from nonsuch import Target, solve
+from nonsuch.extras.bitcoin.web.rows import FoundBlock, Week
+from nonsuch.extras.contest.web.rows import Person
 from nonsuch.live.journal import Journal
-from nonsuch.networks.bitcoin.web.rows import FoundBlock, Week
-from nonsuch.networks.contest.web.rows import Person
 from nonsuch.networks.pool.web.rows import Job, Shard
 from nonsuch.web.observations import Observation
 from nonsuch.web.rows import About, Node, Told

@@ -19,10 +19,10 @@ from typing import Any
 
 import pytest
 
+from nonsuch.extras.bitcoin.bitcoind.interface import NEEDED
+from nonsuch.extras.bitcoin.messages import Accepted, Authorize, Notify, Subscribe
+from nonsuch.extras.bitcoin.pool.records import BlockKept, BlockPaid, decode_record, encode_record
 from nonsuch.live.journal import Journal
-from nonsuch.networks.bitcoin.bitcoind.interface import NEEDED
-from nonsuch.networks.bitcoin.messages import Accepted, Authorize, Notify, Subscribe
-from nonsuch.networks.bitcoin.pool.records import BlockKept, BlockPaid, decode_record, encode_record
 from tests.ports import free_ports
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 from tests.processes.devices import SocketDevice

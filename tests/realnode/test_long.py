@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from nonsuch.networks.bitcoin.bitcoind.rpc_client import ANSWER_SECONDS
+from nonsuch.extras.bitcoin.bitcoind.rpc_client import ANSWER_SECONDS
 from tests.processes.conftest import EVENT_SECONDS
 from tests.realnode.conftest import Pool, RealNode
 from tests.realnode.relay import Relay

@@ -6,7 +6,7 @@ from decimal import Decimal
 
 import pytest
 
-from nonsuch.networks.bitcoin.address import format_address
+from nonsuch.extras.bitcoin.address import format_address
 from tests.cli.conftest import run_here
 from tests.realnode.conftest import Pool, RealNode, outputs, reward, subsidy
 

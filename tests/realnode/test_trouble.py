@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.networks.bitcoin.cli.node_access import PASSWORD_VARIABLE
+from nonsuch.extras.bitcoin.cli.node_access import PASSWORD_VARIABLE
 from tests.cli.conftest import run_here
 from tests.realnode.conftest import LOGIN, PASSWORD, Pool, RealNode, outputs, subsidy
 from tests.realnode.relay import Relay

@@ -8,13 +8,13 @@ from itertools import count
 import msgspec
 import pytest
 
-from nonsuch.networks.bitcoin.block import MiningJob
-from nonsuch.networks.bitcoin.coinbase import Coinbase
-from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS
-from nonsuch.networks.bitcoin.node_messages import FoundBlock
-from nonsuch.networks.bitcoin.scenarios.bitcoin import BitcoinScenario, BitcoinStory, Broken
-from nonsuch.networks.bitcoin.scenarios.miners import WorkLog
-from nonsuch.networks.bitcoin.scenarios.node import SimulatedNode
+from nonsuch.extras.bitcoin.block import MiningJob
+from nonsuch.extras.bitcoin.coinbase import Coinbase
+from nonsuch.extras.bitcoin.difficulty import REGTEST_BITS
+from nonsuch.extras.bitcoin.node_messages import FoundBlock
+from nonsuch.extras.bitcoin.scenarios.bitcoin import BitcoinScenario, BitcoinStory, Broken
+from nonsuch.extras.bitcoin.scenarios.miners import WorkLog
+from nonsuch.extras.bitcoin.scenarios.node import SimulatedNode
 from nonsuch.sim.world import World
 from nonsuch.work.puzzle import sha256d
 

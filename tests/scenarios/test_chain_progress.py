@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.cli.commands.simulate import scenario
-from nonsuch.networks.bitcoin.pool.pool import StratumPool
-from nonsuch.networks.bitcoin.scenarios.node import Follower
-from nonsuch.networks.contest.contest import Contest
+from nonsuch.extras.bitcoin.pool.pool import StratumPool
+from nonsuch.extras.bitcoin.scenarios.node import Follower
+from nonsuch.extras.contest.contest import Contest
 from nonsuch.networks.gossip.missed_blocks import GapWatcher
 from nonsuch.networks.gossip.sync import Sync as GossipSync
 from nonsuch.networks.gossip.third_party import ThirdPartyMiners

@@ -6,13 +6,13 @@ import functools
 
 import pytest
 
-from nonsuch.networks.contest import tasks
-from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.judge import Judge
-from nonsuch.networks.contest.marks import Marks
-from nonsuch.networks.contest.records import FIRST_RULES
-from nonsuch.networks.contest.scenarios.cheats import CHEATS
-from nonsuch.networks.contest.scenarios.contest import ContestScenario, ContestStory
+from nonsuch.extras.contest import tasks
+from nonsuch.extras.contest.contest import Contest
+from nonsuch.extras.contest.judge import Judge
+from nonsuch.extras.contest.marks import Marks
+from nonsuch.extras.contest.records import FIRST_RULES
+from nonsuch.extras.contest.scenarios.cheats import CHEATS
+from nonsuch.extras.contest.scenarios.contest import ContestScenario, ContestStory
 from nonsuch.scenarios.base import Broken
 from tests.scenarios.histories import hashes_elsewhere
 

@@ -10,6 +10,7 @@ from dataclasses import replace
 import pytest
 
 from nonsuch import Puzzle
+from nonsuch.extras.bitcoin.share_hash import ShareHasher, share_module
 from nonsuch.search import backends
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.code_loader import general_code
@@ -18,7 +19,6 @@ from nonsuch.search.generators.hashes import ALGORITHMS
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import GeneralScanner
-from nonsuch.search.share_hash import ShareHasher, share_module
 from tests.search.test_algorithms import OTHERS, expected, found
 from tests.search.test_backends import HEADER, needs_compiler, run_python
 from tests.search.test_sharehash import GENESIS_COINBASE, GENESIS_HASH, GENESIS_HEADER

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch import Alphabet, Hex, Puzzle, Raw, presets
+from nonsuch.extras.bitcoin.share_hash import share_module
 from nonsuch.search.backends import BACKENDS, Backend
 from nonsuch.search.code_loader import after_prefix
 from nonsuch.search.generators import jit
@@ -32,7 +33,6 @@ from nonsuch.search.generators.scrypt import (
     style_for,
     tables_size,
 )
-from nonsuch.search.share_hash import share_module
 from tests.search.edges import NAMES, algorithm_named, edges, present
 from tests.search.emulators import MACHINES, MEMORY, Arm64, IceLake, Machine, Ryzen, Skylake
 from tests.search.test_algorithms import word_at

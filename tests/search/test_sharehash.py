@@ -6,10 +6,10 @@ import random
 
 import pytest
 
-from nonsuch.networks.bitcoin.merkle import merkle_root
-from nonsuch.networks.bitcoin.stratum import BRANCHES_MAX
+from nonsuch.extras.bitcoin.merkle import merkle_root
+from nonsuch.extras.bitcoin.share_hash import ShareHasher, generated_hash
+from nonsuch.extras.bitcoin.stratum import BRANCHES_MAX
 from nonsuch.search import backends
-from nonsuch.search.share_hash import ShareHasher, generated_hash
 from nonsuch.work.puzzle import sha256d
 from tests.search.conftest import LEVELS
 

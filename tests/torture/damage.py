@@ -19,9 +19,9 @@ from typing import NamedTuple
 from unittest import mock
 
 from nonsuch.errors import LocalError
+from nonsuch.extras.bitcoin.bitcoind.block_store import CHAIN, LOCK, BlockStore
 from nonsuch.fleets.localhost import TARGET_FILE, LocalHost
 from nonsuch.live.journal import Journal
-from nonsuch.networks.bitcoin.bitcoind.block_store import CHAIN, LOCK, BlockStore
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.networks.pool.records import JobOpened, ShardDone, decode_record, encode_record
 from nonsuch.networks.race.cli.ledger import _read_entries as read_ledger

@@ -13,10 +13,10 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from importlib.util import find_spec
 
+from nonsuch.extras.bitcoin.bitcoind.block_store import POOL_JOURNAL, BlockStore
+from nonsuch.extras.bitcoin.block import HEADER_BYTES, hash_text
+from nonsuch.extras.bitcoin.pool.records import BlockKept, decode_record, encode_record
 from nonsuch.live.journal import Journal
-from nonsuch.networks.bitcoin.bitcoind.block_store import POOL_JOURNAL, BlockStore
-from nonsuch.networks.bitcoin.block import HEADER_BYTES, hash_text
-from nonsuch.networks.bitcoin.pool.records import BlockKept, decode_record, encode_record
 from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
 from nonsuch.work.puzzle import sha256d
 from tests.ports import free_ports

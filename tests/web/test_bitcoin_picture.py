@@ -6,14 +6,14 @@ from collections.abc import Iterable
 
 import pytest
 
-from nonsuch.networks.bitcoin.bitcoind.facts import BlockRefused
-from nonsuch.networks.bitcoin.miner import facts as miner_facts
-from nonsuch.networks.bitcoin.node_messages import BlockJudged, NodeTold
-from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.pool import DESCRIBED_MAX
-from nonsuch.networks.bitcoin.pool.settings import PoolSettings
-from nonsuch.networks.bitcoin.web import rows as bitcoin_rows
-from nonsuch.networks.bitcoin.web.picture import BLOCKS_MAX, WORKERS_MAX
+from nonsuch.extras.bitcoin.bitcoind.facts import BlockRefused
+from nonsuch.extras.bitcoin.miner import facts as miner_facts
+from nonsuch.extras.bitcoin.node_messages import BlockJudged, NodeTold
+from nonsuch.extras.bitcoin.pool import facts
+from nonsuch.extras.bitcoin.pool.pool import DESCRIBED_MAX
+from nonsuch.extras.bitcoin.pool.settings import PoolSettings
+from nonsuch.extras.bitcoin.web import rows as bitcoin_rows
+from nonsuch.extras.bitcoin.web.picture import BLOCKS_MAX, WORKERS_MAX
 from nonsuch.web import fleet
 from nonsuch.web.rows import PoolTotals
 from tests.networks.bitcoin.devices import OWNER, SOLO, PoolBench

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
+from nonsuch.extras.contest.contest import Contest
+from nonsuch.extras.contest.facts import BlockAccepted
+from nonsuch.extras.contest.settings import ContestSettings
+from nonsuch.extras.contest.student_matching import Person
+from nonsuch.extras.contest.web.browser_miners import ContestMining
+from nonsuch.extras.contest.wire import LineWire, PlayerWire
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
-from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.facts import BlockAccepted
-from nonsuch.networks.contest.settings import ContestSettings
-from nonsuch.networks.contest.student_matching import Person
-from nonsuch.networks.contest.web.browser_miners import ContestMining
-from nonsuch.networks.contest.wire import LineWire, PlayerWire
 from nonsuch.web.access_settings import Access
 from nonsuch.work.presets import plain
 from tests.web.mined import HAPPENS_SECONDS, HOST, MiningPage, candidates

@@ -8,12 +8,12 @@ import pytest
 from msgspec.structs import replace
 
 from nonsuch import Simulation
-from nonsuch.networks.contest import controls, facts
-from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.settings import ContestSettings
-from nonsuch.networks.contest.statistics import ContestStatistics
-from nonsuch.networks.contest.student_matching import Person
-from nonsuch.networks.contest.web.lecturer_controls import control_of, reports_of
+from nonsuch.extras.contest import controls, facts
+from nonsuch.extras.contest.contest import Contest
+from nonsuch.extras.contest.settings import ContestSettings
+from nonsuch.extras.contest.statistics import ContestStatistics
+from nonsuch.extras.contest.student_matching import Person
+from nonsuch.extras.contest.web.lecturer_controls import control_of, reports_of
 from nonsuch.node import LOCAL, Received, Started
 from nonsuch.study.theory import selfish
 from nonsuch.web.node_reports import BlockSeen, ChainSeen

@@ -8,10 +8,10 @@ import re
 import msgspec
 import pytest
 
-from nonsuch.networks.contest import controls, facts
-from nonsuch.networks.contest.student_matching import Person
-from nonsuch.networks.contest.web.lecturer_controls import reports_of
-from nonsuch.networks.contest.web.projector import public_facts, short_names
+from nonsuch.extras.contest import controls, facts
+from nonsuch.extras.contest.student_matching import Person
+from nonsuch.extras.contest.web.lecturer_controls import reports_of
+from nonsuch.extras.contest.web.projector import public_facts, short_names
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About

@@ -5,7 +5,7 @@ import urllib.error
 import urllib.request
 from collections.abc import Callable
 
-from nonsuch.networks.bitcoin.node_messages import NodeTold
+from nonsuch.extras.bitcoin.node_messages import NodeTold
 from nonsuch.reporting import Measured
 from nonsuch.web.metrics import serve_metrics
 from tests.networks.bitcoin.devices import PoolBench

@@ -10,7 +10,7 @@ import pytest
 from nonsuch import registry
 from nonsuch.web.static import PAGE, Page
 
-NETWORKS = (*registry.BUILT_IN, "study")
+NETWORKS = (*registry.built_in(), "study")
 OWN_PAGES = ("learn", "mine")
 """The lesson and the page that mines are no parts of the dashboard."""
 

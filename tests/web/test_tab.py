@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from nonsuch.play.tab import Tab
+from nonsuch.extras.play.tab import Tab
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.support.text.user_scripts import MODULE
 
@@ -50,7 +50,7 @@ class Page:
 async def page(tmp_path, monkeypatch) -> AsyncIterator[Page]:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(sys, "path", list(sys.path))
-    monkeypatch.setattr("nonsuch.play.studies.REST_SECONDS", 0)
+    monkeypatch.setattr("nonsuch.extras.play.studies.REST_SECONDS", 0)
     page = Page()
     yield page
     await page.tab.close()

@@ -13,17 +13,17 @@ from types import SimpleNamespace
 import pytest
 
 from nonsuch.cli.access import read_token
-from nonsuch.cli.commands import submissions
 from nonsuch.errors import LocalError
+from nonsuch.extras.bitcoin.bitcoind.block_store import BlockStore
+from nonsuch.extras.contest.cli.check_marks import check
+from nonsuch.extras.contest.cli.marks_files import MarksFiles
+from nonsuch.extras.contest.cli.marks_tables import CHAIN, SCORES
+from nonsuch.extras.contest.student_matching import Person
+from nonsuch.extras.homework.cli import submissions
 from nonsuch.live.data_folders import LOCK, kept_folder, remove_abandoned, temporary_folder
 from nonsuch.live.journal import Journal, JournalInUse
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend, restore
-from nonsuch.networks.bitcoin.bitcoind.block_store import BlockStore
-from nonsuch.networks.contest.cli.check_marks import check
-from nonsuch.networks.contest.cli.marks_files import MarksFiles
-from nonsuch.networks.contest.cli.marks_tables import CHAIN, SCORES
-from nonsuch.networks.contest.student_matching import Person
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.node import Persist
 from nonsuch.search.cache import CACHE_VARIABLE, read_cache, write_cache

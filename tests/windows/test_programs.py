@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.networks.bitcoin.bitcoind.consensus import Consensus
+from nonsuch.extras.bitcoin.bitcoind.consensus import Consensus
 from nonsuch.support.system import quoting
 from nonsuch.support.system.programs import find_program, startable
 from nonsuch.support.text.program_name import (

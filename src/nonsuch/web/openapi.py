@@ -141,7 +141,7 @@ def _describe_request(request: type[actions.ApiRequest] | None) -> dict[str, obj
 
 def _picture_message_type(network: str) -> type[msgspec.Struct]:
     """The type of a message with the whole picture, for built-in networks and this one."""
-    pictures = [Picture(rows.About(name)) for name in (*registry.BUILT_IN, "study", network)]
+    pictures = [Picture(rows.About(name)) for name in (*registry.built_in(), "study", network)]
     kinds = {table.name: table.kind for picture in pictures for table in picture.tables}
     tables = msgspec.defstruct(
         "Tables",

@@ -5,9 +5,9 @@ import struct
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
-from nonsuch.networks.bitcoin.coinbase import compact_size
-from nonsuch.networks.bitcoin.template import Template, read_template
+from nonsuch.extras.bitcoin.bitcoind.transactions import read_block
+from nonsuch.extras.bitcoin.coinbase import compact_size
+from nonsuch.extras.bitcoin.template import Template, read_template
 from nonsuch.work.puzzle import sha256d
 
 BITS = "207fffff"

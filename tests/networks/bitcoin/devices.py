@@ -7,8 +7,8 @@ import struct
 from collections.abc import Callable, Iterable, Iterator
 from itertools import count
 
-from nonsuch.networks.bitcoin.block import HashShare
-from nonsuch.networks.bitcoin.messages import (
+from nonsuch.extras.bitcoin.block import HashShare
+from nonsuch.extras.bitcoin.messages import (
     NO_ID,
     Authorize,
     Notify,
@@ -17,12 +17,12 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribe,
     Subscribed,
 )
-from nonsuch.networks.bitcoin.node_messages import BlockAsked, ChainAsked, FoundBlock, NewTemplate
-from nonsuch.networks.bitcoin.pool.jobs import EXTRANONCE2_BYTES
-from nonsuch.networks.bitcoin.pool.pool import StratumPool
-from nonsuch.networks.bitcoin.pool.settings import PoolSettings
-from nonsuch.networks.bitcoin.stratum import MinerWire, PoolWire
-from nonsuch.networks.bitcoin.template import Template
+from nonsuch.extras.bitcoin.node_messages import BlockAsked, ChainAsked, FoundBlock, NewTemplate
+from nonsuch.extras.bitcoin.pool.jobs import EXTRANONCE2_BYTES
+from nonsuch.extras.bitcoin.pool.pool import StratumPool
+from nonsuch.extras.bitcoin.pool.settings import PoolSettings
+from nonsuch.extras.bitcoin.stratum import MinerWire, PoolWire
+from nonsuch.extras.bitcoin.template import Template
 from nonsuch.node import LOCAL, Connected, Disconnected, Effect, Received, Started
 from nonsuch.work.puzzle import sha256d
 from nonsuch.work.target import Target

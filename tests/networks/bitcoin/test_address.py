@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.address import (
+from nonsuch.extras.bitcoin.address import (
     MistypedAddress,
     format_address,
     output_script,

@@ -7,10 +7,10 @@ import msgspec
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.bitcoind.transactions import read_transaction
-from nonsuch.networks.bitcoin.block import VERSION_MASK, MiningJob, offered_version
-from nonsuch.networks.bitcoin.coinbase import SCRIPT_BYTES_MAX, Coinbase, compact_size, height_push
-from nonsuch.networks.bitcoin.pool.shares import ShareRefusal, rolled_version
+from nonsuch.extras.bitcoin.bitcoind.transactions import read_transaction
+from nonsuch.extras.bitcoin.block import VERSION_MASK, MiningJob, offered_version
+from nonsuch.extras.bitcoin.coinbase import SCRIPT_BYTES_MAX, Coinbase, compact_size, height_push
+from nonsuch.extras.bitcoin.pool.shares import ShareRefusal, rolled_version
 from nonsuch.work.presets import bitcoin
 from tests.networks.bitcoin.answers import ANYONE, template
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from nonsuch.networks.bitcoin.block import MiningJob
-from nonsuch.networks.bitcoin.coinbase import Coinbase
-from nonsuch.networks.bitcoin.template import Template
+from nonsuch.extras.bitcoin.block import MiningJob
+from nonsuch.extras.bitcoin.coinbase import Coinbase
+from nonsuch.extras.bitcoin.template import Template
 from nonsuch.work.presets import bitcoin
 from tests.networks.bitcoin.answers import ANYONE, Transaction, subsidy, template
 

@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.coinbase import Coinbase
-from nonsuch.networks.bitcoin.merkle import merkle_branches, merkle_root
-from nonsuch.networks.bitcoin.template import InvalidTemplate, read_template
+from nonsuch.extras.bitcoin.coinbase import Coinbase
+from nonsuch.extras.bitcoin.merkle import merkle_branches, merkle_root
+from nonsuch.extras.bitcoin.template import InvalidTemplate, read_template
 from nonsuch.work.puzzle import sha256d
 from tests.networks.bitcoin.answers import ANYONE, GENESIS, Transaction, answer, template, tree_root
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.difficulty import (
+from nonsuch.extras.bitcoin.difficulty import (
     DIFFICULTY_MAX,
     DIFFICULTY_MIN,
     bdiff_target,

@@ -11,8 +11,8 @@ import pytest
 
 from nonsuch.chain.validation import InsufficientWork
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.difficulty import bdiff_target
-from nonsuch.networks.bitcoin.messages import (
+from nonsuch.extras.bitcoin.difficulty import bdiff_target
+from nonsuch.extras.bitcoin.messages import (
     Accepted,
     Answer,
     Authorize,
@@ -33,18 +33,18 @@ from nonsuch.networks.bitcoin.messages import (
     SubscribeExtranonce,
     SuggestDifficulty,
 )
-from nonsuch.networks.bitcoin.miner import facts
-from nonsuch.networks.bitcoin.miner.headers import Extranonce, Work
-from nonsuch.networks.bitcoin.miner.link import SILENCE_SECONDS, Login, Stratum1Link
-from nonsuch.networks.bitcoin.miner.miner import (
+from nonsuch.extras.bitcoin.miner import facts
+from nonsuch.extras.bitcoin.miner.headers import Extranonce, Work
+from nonsuch.extras.bitcoin.miner.link import SILENCE_SECONDS, Login, Stratum1Link
+from nonsuch.extras.bitcoin.miner.miner import (
     BATCH_SHARES,
     OLD_SECONDS,
     SLOTS_MAX,
     UNANSWERED_MAX,
     StratumMiner,
 )
-from nonsuch.networks.bitcoin.miner.share_counts import REFUSED_REPORTED
-from nonsuch.networks.bitcoin.stratum import MinerWire
+from nonsuch.extras.bitcoin.miner.share_counts import REFUSED_REPORTED
+from nonsuch.extras.bitcoin.stratum import MinerWire
 from nonsuch.node import (
     LOCAL,
     Advanced,

@@ -5,7 +5,7 @@ import struct
 import msgspec
 import pytest
 
-from nonsuch.networks.bitcoin.messages import (
+from nonsuch.extras.bitcoin.messages import (
     Accepted,
     Authorize,
     Code,
@@ -18,9 +18,9 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribe,
     Subscribed,
 )
-from nonsuch.networks.bitcoin.miner import facts
-from nonsuch.networks.bitcoin.miner.link import ANSWER_SECONDS, Login
-from nonsuch.networks.bitcoin.miner.version_rolling import LATE_MAX
+from nonsuch.extras.bitcoin.miner import facts
+from nonsuch.extras.bitcoin.miner.link import ANSWER_SECONDS, Login
+from nonsuch.extras.bitcoin.miner.version_rolling import LATE_MAX
 from nonsuch.node import Cancel, Close, Disconnected
 from nonsuch.work.puzzle import sha256d
 from tests.networks.bitcoin.test_miner import FIRST, JOB, SIZE, Bench, later, said, searches, told

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.networks.bitcoin.difficulty import HASHES, REGTEST_BITS
-from nonsuch.networks.bitcoin.messages import Accepted
-from nonsuch.networks.bitcoin.miner.link import RETRY_SECONDS_MAX, Login
-from nonsuch.networks.bitcoin.miner.miner import StratumMiner
-from nonsuch.networks.bitcoin.node_messages import BlockJudged, NewTemplate, NodeTold
-from nonsuch.networks.bitcoin.plan import PLAN
-from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.node_health import NO_NODE
-from nonsuch.networks.bitcoin.pool.pool import StratumPool
-from nonsuch.networks.bitcoin.pool.settings import PoolSettings
-from nonsuch.networks.bitcoin.scenarios.node import Follower, SimulatedNode
+from nonsuch.extras.bitcoin.difficulty import HASHES, REGTEST_BITS
+from nonsuch.extras.bitcoin.messages import Accepted
+from nonsuch.extras.bitcoin.miner.link import RETRY_SECONDS_MAX, Login
+from nonsuch.extras.bitcoin.miner.miner import StratumMiner
+from nonsuch.extras.bitcoin.node_messages import BlockJudged, NewTemplate, NodeTold
+from nonsuch.extras.bitcoin.plan import PLAN
+from nonsuch.extras.bitcoin.pool import facts
+from nonsuch.extras.bitcoin.pool.node_health import NO_NODE
+from nonsuch.extras.bitcoin.pool.pool import StratumPool
+from nonsuch.extras.bitcoin.pool.settings import PoolSettings
+from nonsuch.extras.bitcoin.scenarios.node import Follower, SimulatedNode
 from nonsuch.node import Close, Listen, Tick
 from nonsuch.sim.world import World
 from tests.networks.bitcoin.answers import template

@@ -8,9 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.messages import Code, Refused
-from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.payout import InvalidAccount, own_payee, payee_of, validate_user
+from nonsuch.extras.bitcoin.messages import Code, Refused
+from nonsuch.extras.bitcoin.pool import facts
+from nonsuch.extras.bitcoin.pool.payout import InvalidAccount, own_payee, payee_of, validate_user
 from tests.networks.bitcoin.devices import OWNER, OWNER_SCRIPT, PoolBench
 
 DATA = json.loads(

@@ -9,10 +9,10 @@ import msgspec
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.bitcoind.transactions import read_transaction
-from nonsuch.networks.bitcoin.difficulty import HASHES
-from nonsuch.networks.bitcoin.pool.json_report import AddressReport
-from nonsuch.networks.bitcoin.pool.settings import PoolSettings
+from nonsuch.extras.bitcoin.bitcoind.transactions import read_transaction
+from nonsuch.extras.bitcoin.difficulty import HASHES
+from nonsuch.extras.bitcoin.pool.json_report import AddressReport
+from nonsuch.extras.bitcoin.pool.settings import PoolSettings
 from tests.networks.bitcoin.devices import CLASS, OWNER, Device, PoolBench
 
 MINER = "3P14159f73E4gFr7JterCCQh9QjiTjiZrG"

@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from nonsuch.networks.bitcoin.merkle import merkle_root
-from nonsuch.networks.bitcoin.messages import Accepted, Code, Configure
-from nonsuch.networks.bitcoin.node_messages import NewTemplate
+from nonsuch.extras.bitcoin.merkle import merkle_root
+from nonsuch.extras.bitcoin.messages import Accepted, Code, Configure
+from nonsuch.extras.bitcoin.node_messages import NewTemplate
 from nonsuch.work.puzzle import sha256d
 from nonsuch.work.target import Target
 from tests.networks.bitcoin.answers import Transaction, template

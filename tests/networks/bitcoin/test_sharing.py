@@ -9,24 +9,24 @@ import msgspec
 import pytest
 
 from nonsuch.core import BaseCore
-from nonsuch.networks.bitcoin.address import format_address
-from nonsuch.networks.bitcoin.bitcoind.interface import parse_mined_block
-from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
-from nonsuch.networks.bitcoin.difficulty import HASHES
-from nonsuch.networks.bitcoin.messages import Authorize, Subscribe
-from nonsuch.networks.bitcoin.node_messages import ChainTold
-from nonsuch.networks.bitcoin.pool import facts, share_window
-from nonsuch.networks.bitcoin.pool.records import WindowWork, decode_record, encode_record
-from nonsuch.networks.bitcoin.pool.reward_split import (
+from nonsuch.extras.bitcoin.address import format_address
+from nonsuch.extras.bitcoin.bitcoind.interface import parse_mined_block
+from nonsuch.extras.bitcoin.bitcoind.transactions import read_block
+from nonsuch.extras.bitcoin.difficulty import HASHES
+from nonsuch.extras.bitcoin.messages import Authorize, Subscribe
+from nonsuch.extras.bitcoin.node_messages import ChainTold
+from nonsuch.extras.bitcoin.pool import facts, share_window
+from nonsuch.extras.bitcoin.pool.records import WindowWork, decode_record, encode_record
+from nonsuch.extras.bitcoin.pool.reward_split import (
     DRAWS,
     OUTPUT_MIN,
     Split,
     draw_outputs,
     earned_satoshis,
 )
-from nonsuch.networks.bitcoin.pool.settings import PoolSettings
-from nonsuch.networks.bitcoin.pool.share_audit import SharedBlock, shared_blocks, unexplained_blocks
-from nonsuch.networks.bitcoin.pool.share_window import (
+from nonsuch.extras.bitcoin.pool.settings import PoolSettings
+from nonsuch.extras.bitcoin.pool.share_audit import SharedBlock, shared_blocks, unexplained_blocks
+from nonsuch.extras.bitcoin.pool.share_window import (
     ADDRESSES_MAX,
     SLICE_RECORDS_MAX,
     SLICES,

@@ -17,8 +17,8 @@ from hypothesis import strategies as st
 
 from fuzz.stratum import HOST, AnyPoolWire, fuzz_one, inputs
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.bitcoin.difficulty import DIFFICULTY_MAX, DIFFICULTY_MIN
-from nonsuch.networks.bitcoin.messages import (
+from nonsuch.extras.bitcoin.difficulty import DIFFICULTY_MAX, DIFFICULTY_MIN
+from nonsuch.extras.bitcoin.messages import (
     NO_ID,
     Accepted,
     Answer,
@@ -43,7 +43,7 @@ from nonsuch.networks.bitcoin.messages import (
     SuggestDifficulty,
     Wanted,
 )
-from nonsuch.networks.bitcoin.stratum import (
+from nonsuch.extras.bitcoin.stratum import (
     BRANCHES_MAX,
     EXTRANONCE_BYTES_MAX,
     ID_BYTES_MAX,

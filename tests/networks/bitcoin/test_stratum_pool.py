@@ -13,9 +13,9 @@ import pytest
 from nonsuch.core import BaseCore
 from nonsuch.effects import EffectQueue
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
-from nonsuch.networks.bitcoin.difficulty import HASHES
-from nonsuch.networks.bitcoin.messages import (
+from nonsuch.extras.bitcoin.bitcoind.transactions import read_block
+from nonsuch.extras.bitcoin.difficulty import HASHES
+from nonsuch.extras.bitcoin.messages import (
     Accepted,
     Authorize,
     Code,
@@ -28,7 +28,7 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribed,
     SuggestDifficulty,
 )
-from nonsuch.networks.bitcoin.node_messages import (
+from nonsuch.extras.bitcoin.node_messages import (
     BlockAsked,
     BlockJudged,
     ChainTold,
@@ -37,16 +37,16 @@ from nonsuch.networks.bitcoin.node_messages import (
     NewTemplate,
     NodeTold,
 )
-from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.found_blocks import BLOCKS_KEPT_MAX
-from nonsuch.networks.bitcoin.pool.jobs import SCRIPTS_MAX, SERIAL_BITS, Work
-from nonsuch.networks.bitcoin.pool.pool import SEEN_MAX
-from nonsuch.networks.bitcoin.pool.records import BlockKept, BlockPaid, decode_record, encode_record
-from nonsuch.networks.bitcoin.pool.settings import PoolSettings
-from nonsuch.networks.bitcoin.pool.vardiff import Vardiff
-from nonsuch.networks.bitcoin.pool.workers import RECORDS_MIN, WORKERS_MAX, Workers
-from nonsuch.networks.bitcoin.stratum import OTHER_VERSION
-from nonsuch.networks.bitcoin.template import with_time_limits
+from nonsuch.extras.bitcoin.pool import facts
+from nonsuch.extras.bitcoin.pool.found_blocks import BLOCKS_KEPT_MAX
+from nonsuch.extras.bitcoin.pool.jobs import SCRIPTS_MAX, SERIAL_BITS, Work
+from nonsuch.extras.bitcoin.pool.pool import SEEN_MAX
+from nonsuch.extras.bitcoin.pool.records import BlockKept, BlockPaid, decode_record, encode_record
+from nonsuch.extras.bitcoin.pool.settings import PoolSettings
+from nonsuch.extras.bitcoin.pool.vardiff import Vardiff
+from nonsuch.extras.bitcoin.pool.workers import RECORDS_MIN, WORKERS_MAX, Workers
+from nonsuch.extras.bitcoin.stratum import OTHER_VERSION
+from nonsuch.extras.bitcoin.template import with_time_limits
 from nonsuch.node import LOCAL, Erred, Persist, Received, Send, Tick
 from nonsuch.work.target import Target
 from tests.networks.bitcoin.answers import template

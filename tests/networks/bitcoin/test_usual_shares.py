@@ -8,9 +8,9 @@ from itertools import permutations
 import pytest
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.bitcoin import stratum
-from nonsuch.networks.bitcoin.messages import Submit, Subscribed
-from nonsuch.networks.bitcoin.stratum import BRACKETS_MAX, ID_BYTES_MAX, PoolWire
+from nonsuch.extras.bitcoin import stratum
+from nonsuch.extras.bitcoin.messages import Submit, Subscribed
+from nonsuch.extras.bitcoin.stratum import BRACKETS_MAX, ID_BYTES_MAX, PoolWire
 
 PARAMS = ["ann.1", "1f", "00112233445566fF", "6553f100", "DEADbeef", "00002000"]
 FIELDS = {"id": 7, "method": "mining.submit", "params": PARAMS}

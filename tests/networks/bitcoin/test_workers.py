@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.core import BaseCore
-from nonsuch.networks.bitcoin.difficulty import HASHES
-from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.records import SharesCounted, decode_record, encode_record
-from nonsuch.networks.bitcoin.pool.work_history import HOUR_SECONDS, Slots
-from nonsuch.networks.bitcoin.pool.workers import RECORDS_MIN, WORKERS_MAX, Workers
+from nonsuch.extras.bitcoin.difficulty import HASHES
+from nonsuch.extras.bitcoin.pool import facts
+from nonsuch.extras.bitcoin.pool.records import SharesCounted, decode_record, encode_record
+from nonsuch.extras.bitcoin.pool.work_history import HOUR_SECONDS, Slots
+from nonsuch.extras.bitcoin.pool.workers import RECORDS_MIN, WORKERS_MAX, Workers
 from nonsuch.node import Emit, Persist, Started, Tick
 
 BEGIN = 1_798_000_000.0

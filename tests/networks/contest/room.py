@@ -5,12 +5,12 @@ from __future__ import annotations
 import random
 from hashlib import sha256
 
-from nonsuch.networks.contest import controls
-from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.people import Listing
-from nonsuch.networks.contest.settings import ContestSettings
-from nonsuch.networks.contest.student_matching import Person
-from nonsuch.networks.contest.wire import LineWire
+from nonsuch.extras.contest import controls
+from nonsuch.extras.contest.contest import Contest
+from nonsuch.extras.contest.people import Listing
+from nonsuch.extras.contest.settings import ContestSettings
+from nonsuch.extras.contest.student_matching import Person
+from nonsuch.extras.contest.wire import LineWire
 from nonsuch.node import LOCAL, Connected, Disconnected, Received, Started
 from tests.networks.bench import Bench
 

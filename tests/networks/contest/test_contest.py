@@ -8,12 +8,12 @@ from hashlib import sha256
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.contest import controls, facts
-from nonsuch.networks.contest.chainfile import answers_of, header, line_of, results_of
-from nonsuch.networks.contest.namechain_wire import NameChainWire
-from nonsuch.networks.contest.records import Answer
-from nonsuch.networks.contest.student_matching import Person
-from nonsuch.networks.contest.tasks import SHARE_SECONDS
+from nonsuch.extras.contest import controls, facts
+from nonsuch.extras.contest.chainfile import answers_of, header, line_of, results_of
+from nonsuch.extras.contest.namechain_wire import NameChainWire
+from nonsuch.extras.contest.records import Answer
+from nonsuch.extras.contest.student_matching import Person
+from nonsuch.extras.contest.tasks import SHARE_SECONDS
 from nonsuch.node import Received
 from tests.networks.contest.room import EASY, Room, found
 

@@ -7,11 +7,11 @@ import random
 
 import pytest
 
-from nonsuch.class_lists.identity import Identity
-from nonsuch.networks.contest import controls, facts
-from nonsuch.networks.contest.activity import Activities
-from nonsuch.networks.contest.marks import FAST, Marks
-from nonsuch.networks.contest.student_matching import Person
+from nonsuch.extras.class_lists.identity import Identity
+from nonsuch.extras.contest import controls, facts
+from nonsuch.extras.contest.activity import Activities
+from nonsuch.extras.contest.marks import FAST, Marks
+from nonsuch.extras.contest.student_matching import Person
 from tests.networks.contest.room import EASY, Room, found
 
 CODE = "47110815"

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from fuzz.contest import fuzz_one, inputs, outcome
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.contest.messages import (
+from nonsuch.extras.contest.messages import (
     Accepted,
     Ask,
     Block,
@@ -26,8 +26,8 @@ from nonsuch.networks.contest.messages import (
     Welcome,
     Work,
 )
-from nonsuch.networks.contest.namechain_wire import NameChainScoresWire, NameChainWire
-from nonsuch.networks.contest.wire import END_SECONDS, TYPING_SECONDS, LineWire, PlayerWire
+from nonsuch.extras.contest.namechain_wire import NameChainScoresWire, NameChainWire
+from nonsuch.extras.contest.wire import END_SECONDS, TYPING_SECONDS, LineWire, PlayerWire
 from nonsuch.node import Received
 from tests.networks.contest.room import GENESIS, Room, found
 

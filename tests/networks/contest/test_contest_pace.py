@@ -9,11 +9,11 @@ from statistics import mean
 
 import pytest
 
-from nonsuch.networks.contest.difficulty import BITS_MIN, Retargeter
-from nonsuch.networks.contest.messages import Hello, Refused, Welcome, Work
-from nonsuch.networks.contest.player import AnswerFailed, ContestPlayer
-from nonsuch.networks.contest.student_matching import Person
-from nonsuch.networks.contest.wire import PlayerWire
+from nonsuch.extras.contest.difficulty import BITS_MIN, Retargeter
+from nonsuch.extras.contest.messages import Hello, Refused, Welcome, Work
+from nonsuch.extras.contest.player import AnswerFailed, ContestPlayer
+from nonsuch.extras.contest.student_matching import Person
+from nonsuch.extras.contest.wire import PlayerWire
 from nonsuch.node import (
     Cancel,
     Close,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from nonsuch.networks.contest import NETWORK, controls
-from nonsuch.networks.contest.student_matching import Person
+from nonsuch.extras.contest import NETWORK, controls
+from nonsuch.extras.contest.student_matching import Person
 from tests.networks.contest.room import Room
 
 GUIDE = Path(__file__).parents[3] / "docs" / "howto" / "contest.md"

@@ -37,9 +37,6 @@ _GENERAL = {
     },
     "Teaching": {
         "learn": Command(".replay:learn", "Show a first lesson in a browser"),
-        "check": Command(
-            ".check:check", "Find mistakes in your miner, pool or peer", epilog=".check:names"
-        ),
     },
     "Experiments": {
         "study": Command(
@@ -59,5 +56,5 @@ _LAST = {"Simulation and files": 1, "Teaching": 2, "Bitcoin": 3, "Experiments": 
 def own_networks() -> list[Network]:
     """All that have commands, except plug-ins, in the order of the help."""
     general = [Network("nonsuch.cli.commands", listed, title) for title, listed in _GENERAL.items()]
-    networks = [*general, *registry.built_in().values()]
+    networks = [*general, *registry.own_declarations()]
     return sorted(networks, key=lambda network: _LAST.get(network.section, 0))

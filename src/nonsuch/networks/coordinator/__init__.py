@@ -21,5 +21,4 @@ NETWORK = Network(
     records={"coordinator": ".records"},
     verifiers={"coordinator": ".verification:VERIFIER"},
     view="web/page",
-    roles={"coordinator": ".check.coordinator:CoordinatorRole", "agent": ".check.agent:AgentRole"},
 )

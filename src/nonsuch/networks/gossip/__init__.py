@@ -25,7 +25,6 @@ NETWORK = Network(
         "gossip-published": ".scenarios.mixed:MixedGossipScenario",
         "gossip-gaps": ".scenarios.missed_blocks:GapScenario",
     },
-    roles={"gossip": ".check.role:GossipMiner"},
     picture=".web.picture:GossipPart",
     records={"gossip miner": ".messages"},
     verifiers={"gossip miner": ".verification:VERIFIER"},

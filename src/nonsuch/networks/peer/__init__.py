@@ -38,7 +38,6 @@ NETWORK = Network(
         "peer-splits": ".scenarios.splits:PeerSplitScenario",
         "peer-published": ".scenarios.mixed:MixedPeerScenario",
     },
-    roles={"peer": ".check.steps:PeerRole"},
     view="web/page",
     picture=".web.picture:PeerPart",
     records={"peer of a dialect": ".dialects.ledger", "peer": ".records"},

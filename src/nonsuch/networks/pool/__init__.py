@@ -40,11 +40,6 @@ NETWORK = Network(
         "hashes": ".scenarios.hash_functions:HashesScenario",
         "batches": ".scenarios.batches:BatchScenario",
     },
-    roles={
-        "pool": ".check.pool:PoolRole",
-        "miner": ".check.miner:MinerRole",
-        "client": ".check.client:ClientRole",
-    },
     picture=".web.picture:PoolPart",
     solver=".cli.submit:submit_question",
     search_client=".cli.requests:search_client",

@@ -24,5 +24,4 @@ NETWORK = Network(
     picture=".web.picture:RacePart",
     records={"race node": ".records"},
     view="web/page",
-    roles={"race": ".check.role:RaceRole"},
 )

@@ -13,11 +13,11 @@ from nonsuch.study.experiment import Experiment, Measure, Parameter, Point
 from nonsuch.study.parameter_values import value_text, varying
 from nonsuch.study.reports.latex import tex_text
 from nonsuch.study.table import Cell, Entry, Result
-from nonsuch.support.text.csv_files import as_text
 from nonsuch.support.text.drawing import write_file
 from nonsuch.support.text.encodings import escape_controls
 from nonsuch.support.text.formatting import format_count
 from nonsuch.support.text.rows import Table
+from nonsuch.support.text.spreadsheet_cells import as_text
 
 TABLE_SUFFIXES = (".csv", ".json", ".tex")
 

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from itertools import count
 from pathlib import Path
 
-from nonsuch.networks.bitcoin.stratum2 import messages as v2
-from nonsuch.networks.bitcoin.stratum2.noise import Initiator, Responder, new_pair, public_key
-from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
+from nonsuch.extras.bitcoin.stratum2 import messages as v2
+from nonsuch.extras.bitcoin.stratum2.noise import Initiator, Responder, new_pair, public_key
+from nonsuch.extras.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
 from nonsuch.node import Connected, Disconnected, Received
 from tests.networks.bitcoin.devices import PoolBench
 

@@ -7,12 +7,12 @@ import math
 import pytest
 from msgspec.structs import replace
 
-from nonsuch.networks.bitcoin.messages import Accepted
-from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.pool import SEEN_MAX
-from nonsuch.networks.bitcoin.pool.records import PoolKeyed, decode_record, encode_record
-from nonsuch.networks.bitcoin.stratum2 import messages as v2
-from nonsuch.networks.bitcoin.stratum2.channels import CHANNELS_MAX, UNREAD_BYTES_MAX
+from nonsuch.extras.bitcoin.messages import Accepted
+from nonsuch.extras.bitcoin.pool import facts
+from nonsuch.extras.bitcoin.pool.pool import SEEN_MAX
+from nonsuch.extras.bitcoin.pool.records import PoolKeyed, decode_record, encode_record
+from nonsuch.extras.bitcoin.stratum2 import messages as v2
+from nonsuch.extras.bitcoin.stratum2.channels import CHANNELS_MAX, UNREAD_BYTES_MAX
 from nonsuch.node import Persist, Send
 from tests.networks.bitcoin.devices import CLASS, OWNER, OWNER_SCRIPT, SOLO, PoolBench
 from tests.networks.bitcoin.stratum2.peers import (

@@ -8,13 +8,13 @@ import pytest
 from msgspec.structs import replace
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.miner import facts
-from nonsuch.networks.bitcoin.miner.link import Login
-from nonsuch.networks.bitcoin.miner.miner import StratumMiner
-from nonsuch.networks.bitcoin.scenarios.bitcoin import BitcoinScenario
-from nonsuch.networks.bitcoin.stratum2 import messages as v2
-from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress, key_text
-from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
+from nonsuch.extras.bitcoin.miner import facts
+from nonsuch.extras.bitcoin.miner.link import Login
+from nonsuch.extras.bitcoin.miner.miner import StratumMiner
+from nonsuch.extras.bitcoin.scenarios.bitcoin import BitcoinScenario
+from nonsuch.extras.bitcoin.stratum2 import messages as v2
+from nonsuch.extras.bitcoin.stratum2.keys import PoolAddress, key_text
+from nonsuch.extras.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
 from nonsuch.node import Connected, Dial, Disconnected, Received, Search, Searched, Started
 from tests.networks.bench import Bench
 from tests.networks.bitcoin.stratum2.peers import ANY_TARGET, DATA, KEY, RANDOM, RESPONDER

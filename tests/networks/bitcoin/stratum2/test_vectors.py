@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.networks.bitcoin.stratum2 import codec, keys, noise
-from nonsuch.networks.bitcoin.stratum2 import messages as v2
+from nonsuch.extras.bitcoin.stratum2 import codec, keys, noise
+from nonsuch.extras.bitcoin.stratum2 import messages as v2
 from tests.networks.bitcoin.stratum2.peers import DATA, KEY
 
 raw = bytes.fromhex

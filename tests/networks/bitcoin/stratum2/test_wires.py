@@ -9,11 +9,11 @@ import pytest
 
 from fuzz.stratum2 import fuzz_one, inputs
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.bitcoin import messages as v1
-from nonsuch.networks.bitcoin.stratum import REQUEST_BYTES_MAX, PoolWire
-from nonsuch.networks.bitcoin.stratum2 import messages as v2
-from nonsuch.networks.bitcoin.stratum2.noise import Initiator, Responder, new_pair, public_key
-from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
+from nonsuch.extras.bitcoin import messages as v1
+from nonsuch.extras.bitcoin.stratum import REQUEST_BYTES_MAX, PoolWire
+from nonsuch.extras.bitcoin.stratum2 import messages as v2
+from nonsuch.extras.bitcoin.stratum2.noise import Initiator, Responder, new_pair, public_key
+from nonsuch.extras.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
 from nonsuch.protocols import service_detection
 from tests.networks.bitcoin.stratum2.peers import KEY, RANDOM, RESPONDER, SECRET, SETUP
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections import deque
 from contextlib import ExitStack
 from functools import partial
+from types import FunctionType
 from typing import Annotated
 
 from msgspec.structs import replace
 
-from nonsuch import KernelUnavailable
+from nonsuch import KernelUnavailable, registry
 from nonsuch.cli import options, serving
 from nonsuch.cli.access import Access
 from nonsuch.cli.logs import Logger, fact_logger
@@ -98,19 +99,19 @@ def miner(
         line = serving.display_job(lambda now: display.line(core.silent_seconds(now)), live_line)
         dial = access.miner_dial(wire)
         service = Service(core, display, capacity, line, dial=dial, engine=opened)
+        contest = registry.built_in().get("contest")
         try:
             code = service.run(refused=f"the pool at {access.shown} refused this miner")
         except OtherService as error:
-            if error.found is not service_detection.CONTEST:
+            if error.found is not service_detection.CONTEST or contest is None:
                 raise
         else:
             _report_idle_exit(core, access.shown)
             return code
         if idle_exit is not None:
             raise LocalError(f"{access.place} is a contest, not a pool: leave out --idle-exit")
-        from nonsuch.networks.contest.cli.player import play_contest  # Most miners never need it.
-
-        return play_contest(access.place, hello.name, log, opened)
+        play = contest.load(contest.miner, FunctionType)
+        return int(play(access.place, hello.name, log, opened))
 
 
 def _nice_engine(engine: str | None, device: str | None) -> str:

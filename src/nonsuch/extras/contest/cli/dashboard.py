@@ -1,0 +1,144 @@
+"""The page of `nonsuch contest`: the class reads it, and the lecturer directs the contest there.
+
+Without a page, the lecturer types what its buttons say.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from nonsuch.cli.access import read_token
+from nonsuch.cli.dashboards import new_token
+from nonsuch.cli.input_lines import read_texts
+from nonsuch.cli.logs import Logger
+from nonsuch.cli.node_dashboard import POLL_SECONDS, NodeDashboard, Page
+from nonsuch.cli.terminal import errors, printable
+from nonsuch.errors import LocalError
+from nonsuch.extras.contest.contest import Contest
+from nonsuch.extras.contest.web.lecturer_controls import BUTTONS, control_of, reports_of
+from nonsuch.extras.contest.web.projector import public_facts
+from nonsuch.extras.contest.wire import PlayerWire
+from nonsuch.live.child_processes import has_parent
+from nonsuch.live.driver import Node
+from nonsuch.live.tcp import Address
+from nonsuch.node import LOCAL, Received
+from nonsuch.support.system.durable_files import write_private
+from nonsuch.support.text.addresses import HostPort, own_host
+from nonsuch.web.fleet import Fleet
+from nonsuch.web.rows import About, Direction
+
+if TYPE_CHECKING:
+    from nonsuch.web.mining import Mining
+
+TOKEN = "token"
+"""The file in the folder of a contest that has the token of its page."""
+
+_TYPED = "start, pause, next task, task NUMBER, new round, finish, mute NAME, unmute NAME"
+
+
+def lasting_token(host: str, folder: Path | None) -> str:
+    """A token that stays the same, so the lecturer's page still works after a restart.
+
+    It is kept in `folder`.
+    """
+    token = new_token(host, is_private=True)
+    if not token or folder is None:
+        return token
+    path = folder / TOKEN
+    if path.exists():
+        return read_token(path)
+    write_private(path, token.encode())
+    return token
+
+
+class LecturerPage(NodeDashboard):
+    """The dashboard of a contest, and the node that it directs.
+
+    With `full_names`, readers without the token see all that the lecturer sees.
+    """
+
+    def __init__(
+        self, core: Contest, dashboard: str | None, page: Page, log: Logger, *, full_names: bool
+    ) -> None:
+        self._core = core
+        self._node: Node | None = None
+        self._is_headless = dashboard is None
+        super().__init__(
+            dashboard,
+            page if full_names else page._replace(public=partial(public_facts, core.people)),
+            log,
+            look=partial(reports_of, core),
+            fleet=lambda about, _: _LecturerButtons(about, self),
+            mining=self._new_browser_mining,
+            is_optional=not dashboard,
+        )
+
+    async def serve(self, node: Node) -> None:
+        """Serve the dashboard until the node stops, or read what the lecturer types."""
+        self._node = node
+        if not self._is_headless:
+            await super().serve(node)
+        elif has_parent():
+            await asyncio.gather(self._read_typed_commands(), self._emit_reports_forever())
+        else:
+            await self._read_typed_commands()
+
+    async def _emit_reports_forever(self) -> None:
+        """Log the table again and again, for the dashboard of `nonsuch up`."""
+        while True:
+            for fact in reports_of(self._core, asyncio.get_running_loop().time()):
+                self.log(fact)
+            await asyncio.sleep(POLL_SECONDS)
+
+    async def _read_typed_commands(self) -> None:
+        if sys.stdin is None or sys.stdin.closed:
+            return
+        if sys.stdin.isatty():
+            errors.print(f"to control the contest, type: {_TYPED}", dim=True)
+        async for line in read_texts(sys.stdin.fileno(), errors.print):
+            errors.print(printable(self._run_typed_command(*line.lower().split())))
+
+    def _run_typed_command(self, button: str, word: str = "", *_: str) -> str:
+        """Do what a line says; what people read about it."""
+        if button not in BUTTONS:
+            return f"{button[:40]!r} is unknown; type {_TYPED}"
+        try:
+            return self.direct(BUTTONS[button], word)
+        except LocalError as error:
+            return str(error)
+
+    def _command_for_joining(self, node: Node) -> str:
+        """On a machine alone, a person can still practise."""
+        host, port = node.addresses[0]
+        return super()._command_for_joining(node) or f"nc {own_host(host)} {port}"
+
+    def _new_browser_mining(self, contest: HostPort) -> Mining:
+        from nonsuch.extras.contest.web.browser_miners import (
+            ContestMining,  # It imports a web server.
+        )
+
+        return ContestMining(Address(*contest, PlayerWire), self._core.people)
+
+    def direct(self, direction: Direction, word: str) -> str:
+        """Send the lecturer's command to the core. Returns a sentence about it."""
+        core = self._core
+        control, sentence = control_of(direction, word, core.people.names, core.marks.stage)
+        assert self._node is not None
+        self._node.deliver((Received(LOCAL, control),))
+        return sentence
+
+
+class _LecturerButtons(Fleet):
+    """Does what the buttons of the page say."""
+
+    def __init__(self, about: About, dashboard: LecturerPage) -> None:
+        super().__init__(about)
+        self._dashboard = dashboard
+
+    async def direct(self, direction: Direction, word: str) -> str:
+        """Direct the contest."""
+        return self._dashboard.direct(direction, word)

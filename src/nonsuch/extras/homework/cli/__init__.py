@@ -1,0 +1,1 @@
+"""The command `nonsuch check`, for one program and for a class."""
