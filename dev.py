@@ -915,7 +915,7 @@ def torture(arguments: list[str]) -> int:
 def realnode(arguments: list[str]) -> int:
     """Run the tests of the Bitcoin pool that need a node of Bitcoin Core's kind."""
     os.chdir(ROOT)
-    return become([enter(DEVELOPER), "-m", "tests.realnode", *arguments])
+    return become([enter(DEVELOPER), "-m", "tests.extras.bitcoin.realnode", *arguments])
 
 
 def windows(arguments: list[str]) -> int:

@@ -78,7 +78,7 @@ def main() -> int:
             if arguments.roles and role.split()[0] not in arguments.roles:
                 continue
             name, *habits = program.split()
-            script = str(ROOT / "tests" / "checking" / "programs" / name)
+            script = str(ROOT / "tests" / "extras" / "homework" / "programs" / name)
             first, found = checked(role, [sys.executable, script, *habits])
             second, more = checked(role, [*NONSUCH, *ours.split()])
             print(f"{role:24}{first:>8}{second:>9}", *found, *more, sep="\n  ", flush=True)

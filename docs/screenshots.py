@@ -148,7 +148,7 @@ async def play_contest(browser: Browser, name: str, scene: Scene) -> None:
 
 async def play_check(browser: Browser) -> None:
     """The report on a pool that loses the work of a miner."""
-    pool = ("python3", "tests/checking/programs/liteminer.py", "pool", "loses")
+    pool = ("python3", "tests/extras/homework/programs/liteminer.py", "pool", "loses")
     with tempfile.TemporaryDirectory() as folder:
         report = Path(folder) / "report.html"
         check = ("check", "pool", "--only", "crash", "--html", str(report), "--", *pool)

@@ -12,7 +12,7 @@ from pathlib import Path
 import hypothesis
 import pytest
 
-from tests.code_cache import code_kept
+from tests.helpers.code_cache import code_kept
 
 # The tests start the program in several ways, and expect the same hints.
 os.environ["NONSUCH_PROGRAM"] = "nonsuch"
@@ -35,8 +35,8 @@ if sys.platform != "win32" and signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
     signal.signal(signal.SIGHUP, lambda *_: None)
 
 SLOW = (
-    *("browser", "checking", "engines", "fleets", "lab"),
-    *("processes", "search", "study", "tests", "web"),
+    *("browser", "engines", "fleets", "homework", "lab", "manual", "pages"),
+    *("processes", "project", "search", "study", "tests", "web"),
 )
 """Folders whose tests start processes, compile or wait. Such a file at the end would run alone."""
 

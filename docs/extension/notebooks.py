@@ -7,8 +7,8 @@ These stand in comments, as directives do (`plain_pages.py`):
 
 A notebook runs once per build, as it is handed out. Then each of its answers on `ANSWERS` runs in
 the same kernel, followed by the exercise's cell with the tag `check`. A cell that raises an
-exception or writes to standard error ends the build. `tests/test_site.py` reads the notebooks that
-have run, in `_build/notebooks`.
+exception or writes to standard error ends the build. `tests/manual/test_site.py` reads the
+notebooks that have run, in `_build/notebooks`.
 
 myst-nb could show a notebook, but only one that lies in `docs/`, and without the answers.
 """

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Protocol
 import pytest
 
 from tests.browser.stage import PAGE, Stage, on_stage
-from tests.needs import lacks
+from tests.helpers.needs import lacks
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page

@@ -12,7 +12,7 @@ from nonsuch.extras.homework.html_report import page_of
 from tests.browser.conftest import Visit
 from tests.browser.pictures import STARTED, bitcoin, chain, coordinator, pool, race
 from tests.browser.stage import Row, Stage
-from tests.checking.checks import every_verdict
+from tests.extras.homework.checks import every_verdict
 
 axe = pytest.importorskip("axe_playwright_python", reason="axe-playwright-python is not installed")
 

@@ -4,7 +4,7 @@ import runpy
 
 from playwright.sync_api import Browser
 
-from tests.test_readme import ROOT
+from tests.manual.test_readme import ROOT
 
 
 def test_a_visitor_with_a_browser_sends_the_form(chromium: Browser) -> None:

@@ -8,8 +8,8 @@ import pytest
 from playwright.sync_api import Page
 
 from tests.browser.conftest import Visit
-from tests.numerals import CASES
-from tests.rates import RATES
+from tests.helpers.numerals import CASES
+from tests.helpers.rates import RATES
 
 
 @pytest.fixture

@@ -26,7 +26,7 @@ from nonsuch.web.server import serve_on
 from tests.browser.conftest import NO_STORAGE
 from tests.browser.stage import patient_gpu
 from tests.browser.test_access import _serious
-from tests.needs import lacks
+from tests.helpers.needs import lacks
 from tests.web.mined import MESSAGE, TOKEN, LivePool, a_pool
 
 UPTO = 4_000_000

@@ -16,7 +16,7 @@ from tests.browser.conftest import Visit
 from tests.browser.pictures import STARTED, about, pool
 from tests.browser.stage import Stage
 from tests.browser.test_server import _visit
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.processes.conftest import Network
 from tests.processes.test_trial import faulty_miner
 from tests.processes.test_up import Command

@@ -12,7 +12,7 @@ from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 from tests.browser.test_access import _serious
 from tests.browser.test_server import _served, _visit
-from tests.parts import simulated_of
+from tests.helpers.parts import simulated_of
 
 PRESENT = "8:20"
 

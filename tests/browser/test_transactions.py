@@ -8,7 +8,7 @@ from playwright.sync_api import expect
 
 from tests.browser.test_access import _serious
 from tests.browser.test_server import _served, _visit
-from tests.parts import simulated_of
+from tests.helpers.parts import simulated_of
 
 TEXT = "Alice pays <b>Bob</b> 5"
 

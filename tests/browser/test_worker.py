@@ -19,7 +19,7 @@ from nonsuch.work.nonce import Hex
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
 from tests.browser.stage import PAGE, patient_gpu
-from tests.needs import lacks
+from tests.helpers.needs import lacks
 
 ADDRESS = "https://nonsuch.test/mine.html"  # no server: the test itself answers
 POLICIES = {

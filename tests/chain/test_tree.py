@@ -26,7 +26,7 @@ from nonsuch.chain.tree import (
 )
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError
-from tests.threads import traced_memory
+from tests.helpers.threads import traced_memory
 
 ROOT = bytes(32)
 

@@ -7,7 +7,7 @@ from nonsuch.cli.dashboards import Aliases
 from nonsuch.cli.parameter_types import Parameter
 from nonsuch.errors import LocalError
 from nonsuch.support.text.addresses import parse_url
-from tests.ports import free_ports
+from tests.helpers.ports import free_ports
 
 
 @pytest.mark.parametrize("command", ["ask 1,2 pb", "agent 1,2", "pool --host 127.0.0.1,::1"])

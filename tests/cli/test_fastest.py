@@ -5,7 +5,7 @@ import json
 import pytest
 
 import nonsuch
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 
 TEXT = "x" * 53
 

@@ -12,7 +12,7 @@ import pytest
 
 import nonsuch
 from nonsuch import LocalError, presets
-from tests.needs import lacks
+from tests.helpers.needs import lacks
 from tests.work.test_formats import EXAMPLE
 
 DATA = Path(__file__).parents[1] / "data"

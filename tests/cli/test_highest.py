@@ -6,7 +6,7 @@ import json
 import pytest
 
 import nonsuch
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 
 
 def test_the_answer_names_its_goal(run):

@@ -13,7 +13,7 @@ import pytest
 from nonsuch import LocalError
 from nonsuch.cli import inputs, main, parameter_types
 from nonsuch.cli.inputs import read_message
-from tests.controls import WINDOWS
+from tests.helpers.controls import WINDOWS
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run

@@ -12,7 +12,7 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.race.ledgers import open_ledger
-from tests.needs import lacks
+from tests.helpers.needs import lacks
 
 MANUAL = (Path(__file__).parents[2] / "docs" / "howto" / "backup.md").read_text("utf-8")
 BACK_UP, RESTORE, ACCEPT_EDIT = (line for line in MANUAL.splitlines() if "sqlite3 -" in line)

@@ -18,7 +18,7 @@ from nonsuch.cli import commands
 from nonsuch.networks.race.ledgers import json_file, sqlite_file
 from nonsuch.web.recording import read_recording
 from nonsuch.work import json_messages
-from tests.cli.test_student_workbooks import CLASS, changed, workbook
+from tests.extras.class_lists.test_student_workbooks import CLASS, changed, workbook
 
 MODULE = "tests.cli.test_limits"
 MB = 10**6

@@ -16,7 +16,7 @@ from nonsuch.cli.commands import app
 from nonsuch.extras.bitcoin.difficulty import read_difficulty
 from nonsuch.support.basics.numerals import numeral
 from nonsuch.support.text.quantities import parse_decimal, parse_number, parse_quantity
-from tests.numerals import CASES, TABLE
+from tests.helpers.numerals import CASES, TABLE
 
 READ_BY_THE_COMMAND = {
     "upto": ("solve", "x", "--upto"),

@@ -18,7 +18,7 @@ from nonsuch.networks.pool.scenarios.pool import PoolScenario
 from nonsuch.networks.pool.server.client_jobs import ClientJobs
 from nonsuch.scenarios.base import Broken, Scenario, play_seed
 from nonsuch.sim.network import LAN
-from tests import controls
+from tests.helpers import controls
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run

@@ -22,7 +22,7 @@ from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.loading import built_in
 from nonsuch.study.runs import RunTask, TimedRun
 from nonsuch.study.web.fleet import command_of
-from tests import controls
+from tests.helpers import controls
 from tests.live.disks import no_room, on_sync
 
 COIN = str(Path(__file__).parents[1] / "study" / "coin.py")

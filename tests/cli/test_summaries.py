@@ -9,7 +9,7 @@ import pytest
 
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
-from tests.parts import simulated_of
+from tests.helpers.parts import simulated_of
 
 FIRST = {
     "pool": "No job is running; 0 miners are connected.",

@@ -44,7 +44,7 @@ from nonsuch.support.text.progress_bars import command_bar
 from nonsuch.support.text.rows import align_columns
 from nonsuch.support.text.streams import Stream
 from nonsuch.work.questions import Subject
-from tests.rates import RATES
+from tests.helpers.rates import RATES
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run

@@ -17,7 +17,7 @@ import pytest
 from nonsuch import Target
 from nonsuch.work.proof_diagnosis import cause_of_hash, cause_of_work
 from nonsuch.work.questions import Subject
-from tests.needs import lacks
+from tests.helpers.needs import lacks
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run

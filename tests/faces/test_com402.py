@@ -20,7 +20,7 @@ import pytest
 
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.faces.com402 import TARGET, Block, BlockChain, Miner
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 
 VECTORS = json.loads((Path(__file__).parents[1] / "data" / "gossip.json").read_text("utf-8"))
 EASY = 2**250

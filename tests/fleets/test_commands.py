@@ -17,9 +17,9 @@ from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import NodeProcess, Order
 from nonsuch.web.fleet import Unsupported
+from tests.helpers.parts import processes_of
+from tests.helpers.ports import free_port
 from tests.live.disks import no_room, on_sync
-from tests.parts import processes_of
-from tests.ports import free_port
 
 NETWORKS: list[str] = ["pool", "gossip", "peer", "race", "coordinator", "bitcoin", "contest"]
 

@@ -23,7 +23,7 @@ from nonsuch.web.fleet import Unsupported
 from nonsuch.web.metrics import metrics_text
 from nonsuch.web.observations import Observation
 from nonsuch.web.recording import read_recording
-from tests.parts import simulated_of
+from tests.helpers.parts import simulated_of
 
 PRESENT = 1e15
 

@@ -15,8 +15,8 @@ from nonsuch.fleets import processes
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.live.child_processes import Child, Children
 from nonsuch.networks.race.messages import ACCEPTED
-from tests.parts import processes_of
-from tests.ports import free_port
+from tests.helpers.parts import processes_of
+from tests.helpers.ports import free_port
 
 
 class Served:

@@ -21,8 +21,8 @@ from nonsuch.web.fleet import UnknownNode, Unsupported
 from nonsuch.web.observations import Observation
 from nonsuch.web.recording import read_recording
 from nonsuch.work.presets import plain
+from tests.helpers.parts import simulated_of
 from tests.live.disks import create_with_room
-from tests.parts import simulated_of
 
 COMMIT_SECONDS = 0.1
 """A disk of a world takes some milliseconds."""

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.helpers.needs import lacks
 from tests.lab.machines import Lab, why_unavailable
-from tests.needs import lacks
 from tests.processes.conftest import hash_count
 
 __all__ = ["hash_count"]

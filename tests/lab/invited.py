@@ -20,8 +20,8 @@ from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.protocols.tokens import key_of
 from nonsuch.support.text.addresses import HostPort
 from nonsuch.support.text.invitations import PoolInvitation
+from tests.helpers.needs import lacks
 from tests.lab.machines import Lab, Machine, why_unavailable
-from tests.needs import lacks
 from tests.processes import conftest
 from tests.processes.conftest import Network, Process
 

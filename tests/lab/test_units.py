@@ -18,8 +18,8 @@ import pytest
 from nonsuch.cli.commands.files import SAMPLES
 from nonsuch.support.system.priority import NICENESS
 from tests.cli.conftest import run_here
+from tests.helpers.needs import lacks
 from tests.lab.test_pool import READ, TOKEN
-from tests.needs import lacks
 from tests.processes.conftest import answer_of, exact
 
 if TYPE_CHECKING:

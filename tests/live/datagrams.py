@@ -14,8 +14,8 @@ from nonsuch.errors import RemoteProtocolError
 from nonsuch.live.driver import Node
 from nonsuch.live.udp import Datagrams
 from nonsuch.node import LOCAL, Effect, Event, Received
+from tests.helpers.ports import free_port
 from tests.live.nodes import HOST, LONG_SECONDS, Scripted
-from tests.ports import free_port
 
 LINUX = pytest.mark.skipif(sys.platform != "linux", reason="only Linux sorts datagrams by source")
 

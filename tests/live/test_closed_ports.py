@@ -8,8 +8,8 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.node import LOCAL, Effect, Event, Listen, Received, Started
+from tests.helpers.ports import free_port
 from tests.live.nodes import HOST, Scripted, echo, node_of, peer_of, running
-from tests.ports import free_port
 
 LOOK_SECONDS = 0.01
 

@@ -21,6 +21,8 @@ from nonsuch.node import (
     Started,
     Stopping,
 )
+from tests.helpers.needs import IPV6
+from tests.helpers.ports import free_port
 from tests.live.nodes import (
     HOST,
     LONG_SECONDS,
@@ -32,8 +34,6 @@ from tests.live.nodes import (
     node_of,
     running,
 )
-from tests.needs import IPV6
-from tests.ports import free_port
 
 
 async def test_nodes_talk() -> None:

@@ -31,6 +31,7 @@ from nonsuch.node import (
     Tick,
 )
 from nonsuch.work.goals import Lowest
+from tests.helpers.ports import free_port
 from tests.live.nodes import (
     HOST,
     LINE_BYTES_MAX,
@@ -48,7 +49,6 @@ from tests.live.nodes import (
     running,
     threads,
 )
-from tests.ports import free_port
 
 
 async def test_what_its_user_says_is_heard_and_answered() -> None:

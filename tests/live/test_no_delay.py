@@ -21,9 +21,9 @@ from nonsuch.live.tcp import Address, Listener
 from nonsuch.node import Connected, Dial, Started
 from nonsuch.support.text.addresses import own_host
 from nonsuch.web.listener import listen
+from tests.helpers.needs import IPV6
 from tests.live.nodes import HOST, Lines, Scripted, node_of, running
 from tests.live.test_relays import echo
-from tests.needs import IPV6
 
 HOSTS = pytest.mark.parametrize(
     "host", [HOST, "localhost", "0.0.0.0", pytest.param("::", marks=IPV6)]

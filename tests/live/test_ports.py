@@ -17,8 +17,8 @@ from nonsuch.cli.serving import serve_metrics
 from nonsuch.live.driver import Node
 from nonsuch.live.sockets.listeners import retry_until_free
 from nonsuch.live.tcp import Listener
+from tests.helpers.ports import free_port
 from tests.live.nodes import HOST, LONG_SECONDS, Lines, Scripted
-from tests.ports import free_port
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux keeps such ports")
 

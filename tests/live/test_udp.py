@@ -38,6 +38,8 @@ from nonsuch.node import (
     Stopping,
 )
 from nonsuch.support.system.sockets import bound_socket
+from tests.helpers.needs import IPV6
+from tests.helpers.ports import free_port
 from tests.live.datagrams import (
     LINUX,
     Words,
@@ -64,8 +66,6 @@ from tests.live.nodes import (
     running,
 )
 from tests.live.nodes import node_of as streams_of
-from tests.needs import IPV6
-from tests.ports import free_port
 
 
 async def test_no_datagram_is_read_while_too_much_waits_for_the_disk(

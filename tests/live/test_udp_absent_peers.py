@@ -12,9 +12,9 @@ import pytest
 
 from nonsuch.live import udp
 from nonsuch.node import STRANGER, Send
+from tests.helpers.needs import IPV6, lacks
 from tests.live.datagrams import LINUX, heard_by, heard_from, node_of, obey, order, place, sender
 from tests.live.nodes import HOST, Scripted, running
-from tests.needs import IPV6, lacks
 
 NETWORK = """
 ip link set lo up && ip link add name eth0 type veth peer name cable &&

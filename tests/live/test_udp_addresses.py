@@ -13,6 +13,8 @@ import pytest
 
 from nonsuch.live import udp
 from nonsuch.node import LOCAL, STRANGER, Connected, Received, Send
+from tests.helpers.needs import IPV6, lacks
+from tests.helpers.ports import free_port
 from tests.live.datagrams import (
     LINUX,
     free_place,
@@ -26,8 +28,6 @@ from tests.live.datagrams import (
     words_of,
 )
 from tests.live.nodes import HOST, Scripted, running
-from tests.needs import IPV6, lacks
-from tests.ports import free_port
 
 
 @pytest.mark.usefixtures("sharing")

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 
 import psutil
 
-from tests import controls
+from tests.helpers import controls
 
 ROUNDS_MAX = 10
 """A process may start another one before it is frozen."""

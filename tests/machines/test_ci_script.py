@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.macos.conftest import MODEL
-from tests.test_readme import ROOT
+from tests.manual.test_readme import ROOT
 
 BASH = os.environ.get("NONSUCH_TESTS_BASH") or shutil.which("bash", path="/bin")
 SCRIPT = ROOT / ".ci" / "run"
@@ -71,10 +71,10 @@ def test_the_checks_come_first_and_a_failed_step_hides_no_other(tmp_path, option
 @pytest.mark.parametrize("options", [(), ("--full",)])
 def test_nothing_runs_beside_wine_and_the_tests_of_check(tmp_path, options):
     steps = """*package) sleep 0.3; touch "$TMPDIR/ended" ;;
-        *"--rest tests/checking" | *windows*) test -e "$TMPDIR/ended" ;;"""
+        *"--rest tests/extras/homework" | *windows*) test -e "$TMPDIR/ended" ;;"""
     done = ci_run(tmp_path, "Linux", "x86_64", steps, options=options)
     assert done.returncode == 0
-    assert "--rest tests/checking" in done.stdout
+    assert "--rest tests/extras/homework" in done.stdout
 
 
 def failing(kinds: str, status: int = 1) -> str:

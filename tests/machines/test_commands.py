@@ -17,10 +17,10 @@ import pytest
 from nonsuch import registry
 from nonsuch.scenarios.plans import Plan
 from tests.cli.test_help import COMMANDS
+from tests.helpers.ports import free_ports
 from tests.machines.models import Machine, python
-from tests.ports import free_ports
+from tests.manual.test_readme import README, ROOT, TYPED
 from tests.processes.test_up import HAPPENS_SECONDS, Command
-from tests.test_readme import README, ROOT, TYPED
 
 pytestmark = [pytest.mark.linux, pytest.mark.slow, pytest.mark.timeout(900)]
 

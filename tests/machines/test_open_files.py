@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.helpers.ports import free_port
 from tests.machines.models import NO_QUOTA, Machine, python
-from tests.ports import free_port
+from tests.manual.test_readme import ROOT
 from tests.processes.test_up import HAPPENS_SECONDS, Command
-from tests.test_readme import ROOT
 
 pytestmark = [pytest.mark.posix, pytest.mark.slow]
 
@@ -74,7 +74,7 @@ def test_eight_peers_get_their_marks(on, tmp_path: Path, limit, pace: str) -> No
     on(processors=128, **limit)
     for student in range(8):
         (folder := tmp_path / "class" / f"100000{student}").mkdir(parents=True)
-        shutil.copy(ROOT / "tests/checking/solutions/peer.py", folder)
+        shutil.copy(ROOT / "tests/extras/homework/solutions/peer.py", folder)
     options = "--submissions", tmp_path / "class", "--only", "speaks"
     command = "check", "peer", *options, "--", sys.executable, "-S", "peer.py"
     done = python("from nonsuch.cli import main; raise SystemExit(main())", *command)

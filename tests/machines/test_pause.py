@@ -20,13 +20,13 @@ import pytest
 from nonsuch import registry
 from nonsuch.scenarios.plans import Plan
 from nonsuch.search.gpu.process import ANSWER_SECONDS_MAX, WATCH_SECONDS
-from tests import controls
+from tests.helpers import controls
+from tests.helpers.ports import free_ports
 from tests.machines.pauses import paused
 from tests.machines.test_commands import CONTROLLED, STORIES, TROUBLE
-from tests.ports import free_ports
+from tests.manual.test_readme import ROOT
 from tests.processes.conftest import Network
 from tests.processes.test_up import HAPPENS_SECONDS, Command
-from tests.test_readme import ROOT
 
 pytestmark = [pytest.mark.linux, pytest.mark.slow, pytest.mark.timeout(1800)]
 

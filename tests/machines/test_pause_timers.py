@@ -13,8 +13,8 @@ from nonsuch.extras.homework.runner import CheckOrder, check
 from nonsuch.support.system import interruptible_waits
 from nonsuch.support.system.clock import Stopwatch
 from nonsuch.support.system.timers import Timer, timeout
-from tests.checking.checks import python
-from tests.checking.echoes import Echo
+from tests.extras.homework.checks import python
+from tests.extras.homework.echoes import Echo
 from tests.test_layers import MODULES, PACKAGE
 
 HOUR = 3600.0

@@ -11,7 +11,7 @@ from nonsuch.search import machine
 from nonsuch.search.scanner_choice import threads_or_default
 from nonsuch.support.system.resource_limits import SLURM_VARIABLE, processor_count
 from tests.machines.models import LIMITING_VARIABLES, NO_QUOTA, Machine, python
-from tests.test_readme import ROOT
+from tests.manual.test_readme import ROOT
 
 COUNTED = "from nonsuch.search.machine import default_threads; print(default_threads())"
 

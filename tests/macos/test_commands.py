@@ -16,12 +16,12 @@ import pytest
 
 import dev
 from nonsuch.support.system.sockets import reserve_port
-from tests import controls
+from tests.helpers import controls
+from tests.helpers.needs import IPV6
+from tests.helpers.ports import free_port
 from tests.macos.conftest import MODEL
-from tests.needs import IPV6
-from tests.ports import free_port
+from tests.manual.test_readme import COMMANDS, FIRST_COMMANDS, ROOT, stable
 from tests.processes.test_up import ALIVE, HAPPENS_SECONDS, QUICK_WORK, Command, with_blocks_of
-from tests.test_readme import COMMANDS, FIRST_COMMANDS, ROOT, stable
 
 pytestmark = [pytest.mark.posix, IPV6]  # Each Mac has the address ::1.
 
@@ -73,7 +73,7 @@ def test_the_first_command_runs_a_pool(typed) -> None:
 def test_a_network_of_the_model_sees_the_ports_that_other_tests_have_reserved() -> None:
     """Both begin their search for a port at 7270, and listen only later."""
     port = free_port()
-    code = f"from nonsuch.support.system.sockets import reserve_port; reserve_port('127.0.0.1', {port})"
+    code = f"from {reserve_port.__module__} import reserve_port; reserve_port('127.0.0.1', {port})"
     with reserve_port("127.0.0.1", port):
         done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=False)
     assert b"already in use" in done.stderr

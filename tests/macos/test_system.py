@@ -20,8 +20,8 @@ from nonsuch.support.system.priority import NICENESS, low_priority
 from nonsuch.support.system.process_activity import Activity
 from nonsuch.support.text.program_name import PROGRAM_VARIABLE, program, program_elsewhere
 from nonsuch.web.listener import listen
-from tests.needs import IPV6
-from tests.ports import free_port
+from tests.helpers.needs import IPV6
+from tests.helpers.ports import free_port
 
 pytestmark = pytest.mark.posix
 
@@ -108,7 +108,7 @@ async def test_a_network_has_more_links_than_a_new_program_has_files(port):
 @on_a_mac
 async def test_the_check_reaches_the_socket_of_java_and_names_airplay(port):
     from nonsuch.checking.program import sweeping_on_exit  # Each story imports this file anew.
-    from tests.checking.checks import assert_named, checked, python
+    from tests.extras.homework.checks import assert_named, checked, python
 
     sockets.AIRPLAY_PORTS = (port,)
     command = python("gossip.py", "as-java", "{target}")

@@ -1,7 +1,7 @@
 """`progress=True`, and calls that wait, in a real kernel."""
 
 from nonsuch.support.text.progress_bars import CELL_BARS_MAX
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 
 BEGIN = "import asyncio, nonsuch; NEVER = nonsuch.Target.from_zero_bits(60)"
 

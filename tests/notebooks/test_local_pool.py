@@ -1,7 +1,7 @@
 """A `LocalPool` in a real kernel of Jupyter."""
 
 import nonsuch
-from tests import controls
+from tests.helpers import controls
 
 WAIT_FOR_EVER = """
 job = pool.submit("never", upto=2**60)

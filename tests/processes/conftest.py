@@ -23,9 +23,9 @@ from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import HashlibScanner
 from nonsuch.work.presets import plain
-from tests import controls, failures
 from tests.cli.conftest import run_here
-from tests.ports import free_port
+from tests.helpers import controls, failures
+from tests.helpers.ports import free_port
 from tests.processes.ready import Copy
 
 EVENT_SECONDS = 40.0

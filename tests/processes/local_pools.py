@@ -12,7 +12,7 @@ from pathlib import Path
 
 import psutil
 
-from tests import controls
+from tests.helpers import controls
 from tests.live.test_children import wait_until
 from tests.processes.conftest import EVENT_SECONDS
 from tests.windows import consoles

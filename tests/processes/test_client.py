@@ -22,10 +22,10 @@ from nonsuch.networks.pool.messages import Answer
 from nonsuch.protocols.frames import framed
 from nonsuch.protocols.tokens import key_of
 from tests.cli.conftest import run_here
-from tests.ports import free_port
+from tests.helpers.ports import free_port
+from tests.manual.test_readme import ROOT
 from tests.processes.conftest import EVENT_SECONDS, Network
 from tests.search.test_published import PUBLISHED
-from tests.test_readme import ROOT
 from tests.work.test_formats import NOSTR
 
 TOKEN = "open sesame"

@@ -25,9 +25,9 @@ from nonsuch.networks.peer.wallet_files import create_wallet
 from nonsuch.node import Persist
 from nonsuch.support.text.addresses import HostPort
 from tests.cli.conftest import run_here
+from tests.helpers.ports import free_port
 from tests.networks.peer import coin_verifier
 from tests.networks.peer.coins import ALICE, BOB, CAROL, EASIEST, FUNDED, Chain, pay
-from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS
 from tests.processes.test_up import Command
 

@@ -15,7 +15,7 @@ import pytest
 from nonsuch.live.journal import Journal
 from nonsuch.networks.coordinator.header import Header
 from nonsuch.networks.coordinator.records import decode_record, encode_record
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 
 HEADER_BYTES = 108

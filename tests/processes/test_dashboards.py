@@ -17,7 +17,7 @@ import pytest
 
 import nonsuch
 from tests.cli.conftest import run_here
-from tests.ports import free_port, free_ports
+from tests.helpers.ports import free_port, free_ports
 from tests.processes.conftest import EVENT_SECONDS, answer_of
 from tests.processes.test_metrics import Stranger
 

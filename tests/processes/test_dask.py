@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
 
-from tests import controls
+from tests.helpers import controls
 from tests.processes.conftest import Answer, Network, Process
 
 pytest.importorskip("distributed", reason="the extra `dask` is not installed")

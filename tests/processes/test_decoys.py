@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests import controls
-from tests.ports import free_port, free_ports
+from tests.helpers import controls
+from tests.helpers.ports import free_port, free_ports
 from tests.processes.decoys import PROGRAM, decoys
 
 pytestmark = pytest.mark.timeout(240)

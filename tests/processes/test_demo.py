@@ -10,8 +10,8 @@ import pytest
 from nonsuch import solve
 from nonsuch.networks.peer.fleets import demo as coin_demo
 from nonsuch.networks.pool.fleets.demo import MESSAGE, NONCES_IF_SLOW, Demo
-from tests import controls
 from tests.cli.conftest import run_here
+from tests.helpers import controls
 from tests.processes.test_up import HAPPENS_SECONDS, Command
 
 pytestmark = pytest.mark.timeout(300)

@@ -13,7 +13,7 @@ from contextlib import suppress
 
 import pytest
 
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 
 GENESIS = {

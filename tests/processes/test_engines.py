@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING
 import psutil
 import pytest
 
-from tests.controls import python_path
+from tests.helpers.controls import python_path
 
 if TYPE_CHECKING:
     from tests.processes.conftest import Network, Process
 
 from tests.cli.conftest import run_here
-from tests.endings import await_end
-from tests.ports import free_port
+from tests.helpers.endings import await_end
+from tests.helpers.ports import free_port
 from tests.processes.conftest import answer_of, exact
 
 pytestmark = [

@@ -23,10 +23,10 @@ from pathlib import Path
 
 import pytest
 
-from tests import controls
-from tests.ports import free_ports
+from tests.helpers import controls
+from tests.helpers.ports import free_ports
+from tests.manual.test_readme import ROOT
 from tests.processes.conftest import EVENT_SECONDS
-from tests.test_readme import ROOT
 
 VECTORS = json.loads((ROOT / "tests" / "data" / "race.json").read_text("utf-8"))["vectors"]
 

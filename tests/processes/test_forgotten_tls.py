@@ -11,7 +11,7 @@ from contextlib import ExitStack, suppress
 import pytest
 
 import nonsuch
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.processes.conftest import Network, Process
 
 TOKEN = "made-up-token-0123456789"

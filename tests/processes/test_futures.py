@@ -14,7 +14,7 @@ from nonsuch.networks.pool import job_tracker
 from nonsuch.networks.pool.submitting import session
 from nonsuch.protocols.tokens import key_of
 from tests.cli.conftest import run_here
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS
 from tests.processes.test_client import LATE, pool_that_answers
 

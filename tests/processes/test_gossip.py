@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from tests import controls
 from tests.cli.conftest import run_here
-from tests.ports import free_ports
+from tests.helpers import controls
+from tests.helpers.ports import free_ports
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 
 TARGET = 2**241

@@ -12,7 +12,7 @@ import pytest
 
 from nonsuch.networks.gossip.cli.gossip import PAYLOADS_AHEAD
 from tests.cli.conftest import run_here
-from tests.ports import free_ports
+from tests.helpers.ports import free_ports
 from tests.processes.conftest import Network, Process
 from tests.processes.test_gossip import chain_of
 

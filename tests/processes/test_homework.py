@@ -17,8 +17,8 @@ from pathlib import Path
 import pytest
 
 import nonsuch
-from tests import controls
-from tests.ports import free_ports
+from tests.helpers import controls
+from tests.helpers.ports import free_ports
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 from tests.processes.test_gossip import TARGET, chain_of
 

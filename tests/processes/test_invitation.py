@@ -18,7 +18,7 @@ from nonsuch.live.pool_credentials import PoolCredentials
 from nonsuch.support.system.locks import is_locked, try_lock
 from nonsuch.support.system.permissions import hiding_commands
 from tests.cli.conftest import run_here
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, state_in
 
 pytest.importorskip("cryptography")

@@ -7,7 +7,7 @@ from importlib.util import find_spec
 import pytest
 
 from nonsuch.live.journal.backups import back_up
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 
 NODES = {
     "pool": "pool --port {port} --journal {data}/journal",

@@ -13,7 +13,7 @@ from nonsuch.live.journal.file import entries_of, write_new
 from nonsuch.live.journal.lines import JournalEntry, Reader
 from nonsuch.support.system.quoting import split_posix
 from tests.cli.conftest import run_here
-from tests.ports import free_ports
+from tests.helpers.ports import free_ports
 from tests.processes.conftest import EVENT_SECONDS
 
 pytestmark = pytest.mark.slow

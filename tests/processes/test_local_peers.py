@@ -29,10 +29,10 @@ from nonsuch import (
 from nonsuch.chain.validation import merkle_root
 from nonsuch.networks.peer.clients import client_session
 from nonsuch.work.target import Target
-from tests import controls
 from tests.cli.conftest import run_here
+from tests.helpers import controls
+from tests.helpers.ports import free_port
 from tests.networks.peer.coins import ALICE, BOB, CAROL, FUNDED, Chain, pay
-from tests.ports import free_port
 from tests.processes.test_coins import CoinPeer, wait_until
 
 pytestmark = pytest.mark.timeout(300)

@@ -13,10 +13,10 @@ import pytest
 import nonsuch
 from nonsuch.live.data_folders import remove_abandoned
 from nonsuch.networks.pool.fleets.local_processes import LocalProcesses
-from tests import controls
+from tests.helpers import controls
+from tests.manual.test_readme import ROOT
 from tests.processes.conftest import exact
 from tests.processes.local_pools import script, wait_until_gone
-from tests.test_readme import ROOT
 from tests.windows import consoles
 
 FIRST_PROGRAM = """\

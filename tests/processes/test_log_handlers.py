@@ -8,8 +8,8 @@ import threading
 import pytest
 
 from nonsuch.live import log_handlers
-from tests import controls
-from tests.ports import free_port
+from tests.helpers import controls
+from tests.helpers.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS
 from tests.processes.test_client import pool_that_answers
 

@@ -16,7 +16,7 @@ from nonsuch.networks.pool.cli import inviting
 from nonsuch.support.system.durable_files import state_folder
 from nonsuch.support.system.permissions import hiding_commands
 from tests.cli.conftest import run_here
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, state_in
 
 pytestmark = [pytest.mark.loopback, pytest.mark.usefixtures("own_state")]

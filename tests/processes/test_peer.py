@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from tests.cli.conftest import Answer, run_here
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 
 TARGET = 2**241

@@ -15,8 +15,8 @@ import pytest
 from nonsuch import LocalError, PeerClient, PeerUnavailable
 from nonsuch.networks.peer.clients import client
 from nonsuch.networks.peer.submitting import connections, turns
+from tests.helpers.ports import free_port
 from tests.networks.peer.coins import ALICE, BOB, FUNDED, pay
-from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS
 from tests.processes.test_coins import CoinPeer, wait_until
 

@@ -7,7 +7,7 @@ import shlex
 import pytest
 
 from tests.cli.conftest import run_here
-from tests.ports import free_ports
+from tests.helpers.ports import free_ports
 from tests.processes.conftest import Network, Process
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.controls import python_path
-from tests.ports import free_port
+from tests.helpers.controls import python_path
+from tests.helpers.ports import free_port
 from tests.processes.test_up import Command
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "plugin"

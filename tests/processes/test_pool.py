@@ -25,7 +25,7 @@ from nonsuch.networks.pool.messages import Refused, Welcome
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols.tokens import key_of
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -9,7 +9,7 @@ import pytest
 
 import nonsuch
 from tests.cli.conftest import run_here
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.processes.test_coins import wait_until
 
 EASY = "--target", "2**240"

@@ -20,8 +20,8 @@ from typing import TypedDict
 import pytest
 
 from tests.cli.conftest import _run_process, run_here
-from tests.needs import lacks
-from tests.ports import free_port, free_ports
+from tests.helpers.needs import lacks
+from tests.helpers.ports import free_port, free_ports
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 
 RECEIVED = b"Transaction received. Processing POW..."

@@ -10,7 +10,7 @@ import pytest
 import nonsuch
 from nonsuch.networks.pool.statistics import PoolStatistics
 from tests.cli.conftest import run_here
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.processes.conftest import answer_of, exact
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from tests.cli.conftest import run_here
-from tests.ports import free_port, free_ports
+from tests.helpers.ports import free_port, free_ports
 
 pytestmark = pytest.mark.slow
 

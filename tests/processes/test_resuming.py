@@ -16,8 +16,8 @@ from nonsuch.live.checkpoints import read_search
 from nonsuch.search import checkpointing
 from nonsuch.support.system import quoting
 from tests.cli.conftest import run_here
-from tests.controls import kill_all
-from tests.needs import lacks
+from tests.helpers.controls import kill_all
+from tests.helpers.needs import lacks
 
 pytestmark = [pytest.mark.posix, pytest.mark.timeout(300)]
 

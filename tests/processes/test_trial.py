@@ -4,7 +4,7 @@ import pytest
 
 from nonsuch.networks.pool.facts import CAUGHT
 from tests.cli.conftest import run_here
-from tests.needs import lacks
+from tests.helpers.needs import lacks
 from tests.processes.conftest import answer_of, exact
 from tests.processes.test_resuming import has_gpu
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.cli.conftest import _run_process, run_here
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 
 TARGET = "--target", "2**248"
 

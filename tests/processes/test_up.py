@@ -29,10 +29,10 @@ from nonsuch.live.journal import Journal
 from nonsuch.networks.pool.web.rows import Job, Shard
 from nonsuch.web.observations import Observation
 from nonsuch.web.rows import About, Node, Told
-from tests import controls, failures
 from tests.cli.conftest import run_here
-from tests.controls import arguments_of, living
-from tests.ports import free_port, free_ports, taken
+from tests.helpers import controls, failures
+from tests.helpers.controls import arguments_of, living
+from tests.helpers.ports import free_port, free_ports, taken
 from tests.processes.conftest import exact
 from tests.processes.decoys import PROGRAM, decoys
 from tests.processes.ready import Copy

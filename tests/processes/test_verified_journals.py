@@ -7,8 +7,8 @@ import json
 import pytest
 
 from nonsuch.cli.commands import run
+from tests.helpers.ports import free_ports
 from tests.networks.peer.coins import MINER
-from tests.ports import free_ports
 
 USUAL = "--target", "2**244", "--json"
 

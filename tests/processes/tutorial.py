@@ -16,9 +16,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.ports import free_ports
+from tests.helpers.ports import free_ports
+from tests.manual.test_readme import ROOT
 from tests.processes.conftest import Process
-from tests.test_readme import ROOT
 
 TUTORIAL = ROOT / "docs/tutorial"
 PORTS = ("7270", "6000", "6001", "8000")

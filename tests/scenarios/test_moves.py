@@ -18,7 +18,7 @@ from nonsuch.node import Core
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.network import LAN
 from nonsuch.sim.world import World
-from tests.parts import plan_of
+from tests.helpers.parts import plan_of
 
 NOTICED_SECONDS = 10.0
 """A miner searches for nothing until it notices. Then it connects again within some seconds."""

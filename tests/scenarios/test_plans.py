@@ -7,7 +7,7 @@ import random
 import pytest
 
 from nonsuch.scenarios.plans import NEIGHBOURS, MemberFactory, neighbours
-from tests.parts import plan_of
+from tests.helpers.parts import plan_of
 
 
 def coming(network: str, count: int, spare: int = 0) -> MemberFactory:

@@ -12,7 +12,7 @@ from nonsuch.errors import KernelUnavailable
 from nonsuch.search import backends, gpus
 from nonsuch.search.gpu import process as gpuprocess
 from nonsuch.support.subprocesses import worker
-from tests.threads import finish_loading
+from tests.helpers.threads import finish_loading
 
 
 def _levels() -> list[str]:

@@ -16,7 +16,7 @@ import pytest
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.generators import jit
 from nonsuch.support.system import processors
-from tests.needs import lacks
+from tests.helpers.needs import lacks
 from tests.search.crossing import cross_compile
 
 SOURCES = Path(__file__).with_name("emulated")

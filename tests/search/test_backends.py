@@ -33,8 +33,8 @@ from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.support.system import processors
+from tests.helpers.threads import finish_loading
 from tests.search.crossing import cross_assembly, cross_compile
-from tests.threads import finish_loading
 
 TEXT = Layout(1, (6, 7), double=False, last_word=False)
 HEADER = Layout(1, (3,), double=True, last_word=True)

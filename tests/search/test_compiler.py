@@ -19,9 +19,9 @@ from nonsuch.search.generators.hashes import ALGORITHMS
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import GeneralScanner
+from tests.extras.bitcoin.test_sharehash import GENESIS_COINBASE, GENESIS_HASH, GENESIS_HEADER
 from tests.search.test_algorithms import OTHERS, expected, found
 from tests.search.test_backends import HEADER, needs_compiler, run_python
-from tests.search.test_sharehash import GENESIS_COINBASE, GENESIS_HASH, GENESIS_HEADER
 from tests.search.test_streams import scanner_of
 
 pytestmark = needs_compiler

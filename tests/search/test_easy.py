@@ -35,8 +35,8 @@ from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.layout import Field, word_of
 from nonsuch.work import hashes
+from tests.helpers.threads import finish_loading
 from tests.search.test_backends import needs_compiler
-from tests.threads import finish_loading
 
 SIX_BITS = Target.from_zero_bits(6)
 

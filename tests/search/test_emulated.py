@@ -33,11 +33,11 @@ from nonsuch.search.generators.scrypt import (
     style_for,
     tables_size,
 )
+from tests.extras.bitcoin.test_sharehash import hashed, shares
 from tests.search.edges import NAMES, algorithm_named, edges, present
 from tests.search.emulators import MACHINES, MEMORY, Arm64, IceLake, Machine, Ryzen, Skylake
 from tests.search.test_algorithms import word_at
 from tests.search.test_scrypt import EDGES, messages_of
-from tests.search.test_sharehash import hashed, shares
 from tests.search.test_versions import ROLLED
 
 LIMIT = 2**26

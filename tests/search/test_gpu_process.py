@@ -30,8 +30,8 @@ from nonsuch.search.gpu import webgpu
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess
 from nonsuch.search.halt import Halt
 from nonsuch.search.searcher import Searcher, search
-from tests.endings import await_end
-from tests.needs import lacks
+from tests.helpers.endings import await_end
+from tests.helpers.needs import lacks
 
 SOURCE = Path(__file__).with_name("faulty_vulkan.c")
 HANG, CRASH = 1, 2

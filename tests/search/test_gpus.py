@@ -46,7 +46,7 @@ from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, choose_adapters, chosen_a
 from nonsuch.search.searcher import Searcher, search
 from nonsuch.support.basics import once_log
 from nonsuch.work.goals import Goal
-from tests.needs import lacks
+from tests.helpers.needs import lacks
 from tests.search import forms
 from tests.search.edges import nonces_of
 

@@ -12,7 +12,7 @@ from nonsuch.search.generators.jit import calls_observed
 from nonsuch.search.generators.layout import Field, word_of
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
 from nonsuch.search.searcher import Searcher
-from tests.threads import finish_loading
+from tests.helpers.threads import finish_loading
 
 NO_SHARES = Shares(Target(1))
 

@@ -6,7 +6,7 @@ import pytest
 
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.code_loader import CODE_WORTH_NONCES, CodeLoader
-from tests.threads import finish_loading
+from tests.helpers.threads import finish_loading
 
 
 def test_many_short_searches_get_code_as_one_long_search_does() -> None:

@@ -31,7 +31,7 @@ from nonsuch.search.scrypt import (
 from nonsuch.support.basics import once_log
 from nonsuch.support.system.memory_pages import Pages
 from nonsuch.work.hashes import hash_function
-from tests.threads import finish_loading
+from tests.helpers.threads import finish_loading
 
 LITECOIN = json.loads((Path(__file__).parents[1] / "data" / "litecoin.json").read_text())
 USUAL = Puzzle(b"usual", hash="scrypt")

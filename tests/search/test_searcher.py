@@ -35,8 +35,8 @@ from nonsuch.search.scanner_choice import SHORT_NONCES
 from nonsuch.search.searcher import Searcher
 from nonsuch.support.basics import once_log
 from nonsuch.work.goals import Goal
+from tests.helpers.threads import finish_loading
 from tests.search.conftest import VECTORS
-from tests.threads import finish_loading
 
 exact = settings(
     max_examples=25,

@@ -13,7 +13,7 @@ from nonsuch.study.blocks import Blocks
 from nonsuch.study.fast_engine import play
 from nonsuch.study.network import Network
 from nonsuch.study.strategies import DoubleSpend, Selfish, Strategy, Stubborn
-from tests.threads import traced_memory
+from tests.helpers.threads import traced_memory
 
 BLOCKS = 40_000
 

@@ -17,7 +17,7 @@ from nonsuch.study.block_schedule import finds
 from nonsuch.study.network import Network
 from nonsuch.study.strategies import DoubleSpend, Selfish, Strategy, Stubborn
 from nonsuch.study.world_engine import Fault
-from tests.threads import traced_memory
+from tests.helpers.threads import traced_memory
 
 STRATEGIES: dict[str, Callable[[], Strategy]] = {
     "honest": Strategy,

@@ -16,7 +16,7 @@ from nonsuch.study.loading import find_experiment
 from nonsuch.study.parameter_values import Given, points_of
 from nonsuch.study.statistics import Estimate, distance
 from nonsuch.support.basics.confidence_intervals import NORMAL_95
-from tests.test_readme import ROOT
+from tests.manual.test_readme import ROOT
 
 PAGES = ROOT / "docs" / "study"
 OWN_OPTIONS = ("--seed", "--precision", "--plot")

@@ -22,7 +22,7 @@ from nonsuch.study.parameter_values import points_of
 from nonsuch.study.runner import FIRST_RUNS, Study, play
 from nonsuch.study.runs import LocalRunner, PointJob, RunTask, TimedRun
 from nonsuch.study.table import csv_text
-from tests.controls import python_path
+from tests.helpers.controls import python_path
 from tests.study.coin import Coin
 
 COIN = f"{Path(__file__).with_name('coin.py')}:Coin"

@@ -19,7 +19,7 @@ from nonsuch.extras.bitcoin.pool.records import BlockKept, decode_record, encode
 from nonsuch.live.journal import Journal
 from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
 from nonsuch.work.puzzle import sha256d
-from tests.ports import free_ports
+from tests.helpers.ports import free_ports
 from tests.processes.conftest import Network, Process, exact, hashlib_rate
 from tests.processes.ready import PROGRAM_VARIABLE
 from tests.processes.test_coordinator import TARGET, Site

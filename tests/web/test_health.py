@@ -8,7 +8,7 @@ from collections.abc import Callable
 from nonsuch.extras.bitcoin.node_messages import NodeTold
 from nonsuch.reporting import Measured
 from nonsuch.web.metrics import serve_metrics
-from tests.networks.bitcoin.devices import PoolBench
+from tests.extras.bitcoin.cores.devices import PoolBench
 from tests.web.test_metrics import NOTHING, SECONDS
 
 

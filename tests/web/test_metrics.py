@@ -16,7 +16,7 @@ from nonsuch.live import httpserver
 from nonsuch.live.httpserver import HttpServer
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.web.metrics import serve_metrics
-from tests.networks.bitcoin.devices import OWNER, PoolBench
+from tests.extras.bitcoin.cores.devices import OWNER, PoolBench
 
 SECONDS = 20.0
 """How long a test waits for what should happen at once."""

@@ -21,7 +21,7 @@ from nonsuch.web.observations import (
     observed_fact,
     observed_line,
 )
-from tests.parts import simulated_of
+from tests.helpers.parts import simulated_of
 
 FACT = facts.Worked("job", 0, 1000, 0.123456)
 

@@ -21,10 +21,11 @@ import psutil
 import pytest
 
 from nonsuch import solve
-from tests import controls
-from tests.ports import free_port
-from tests.processes.devices import SocketDevice
-from tests.processes.test_contest import BITS, Student
+from tests.extras.bitcoin.processes.devices import SocketDevice
+from tests.extras.contest.processes.test_contest import BITS, Student
+from tests.helpers import controls
+from tests.helpers.ports import free_port
+from tests.manual.test_readme import COMMANDS, FIRST_COMMANDS, ROOT, stable
 from tests.processes.test_up import (
     ALIVE,
     ENDLESS,
@@ -35,7 +36,6 @@ from tests.processes.test_up import (
     wait_until_dead,
     with_blocks_of,
 )
-from tests.test_readme import COMMANDS, FIRST_COMMANDS, ROOT, stable
 from tests.windows import consoles
 
 pytestmark = [

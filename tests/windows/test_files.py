@@ -36,9 +36,9 @@ from nonsuch.support.system.durable_files import (
 )
 from nonsuch.support.system.locks import lock_bytes
 from nonsuch.support.system.permissions import ensure_private_folder
-from tests.cli.test_contest_marks import journal_of
+from tests.extras.contest.cli.test_contest_marks import journal_of
+from tests.extras.contest.cores.room import Room
 from tests.live.disks import is_private
-from tests.networks.contest.room import Room
 from tests.windows.model_files import (
     EXCEL,
     SCANNER,

@@ -5,7 +5,7 @@ import sys
 import pytest
 
 import nonsuch
-from tests import controls
+from tests.helpers import controls
 from tests.processes.local_pools import script, wait_until_gone
 from tests.windows import consoles
 

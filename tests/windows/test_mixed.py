@@ -13,7 +13,7 @@ from collections.abc import Callable
 import pytest
 
 from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
-from tests.ports import free_ports, taken
+from tests.helpers.ports import free_ports, taken
 from tests.processes.conftest import Network, Process, answer_of, exact, network
 from tests.processes.test_gossip import TARGET, chain_of
 from tests.windows.wine import PYTHON_VARIABLE, restart_server, windows_path

@@ -4,7 +4,7 @@ import ctypes
 
 import pytest
 
-from tests import controls
+from tests.helpers import controls
 from tests.machines.models import python
 
 PROGRAM = """

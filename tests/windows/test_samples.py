@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import nonsuch
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.windows import consoles
 
 SAMPLES = Path(nonsuch.__file__).parent / "samples"

@@ -24,8 +24,8 @@ from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.support.system import sockets
 from nonsuch.support.system.event_loop import run_in_loop
 from nonsuch.web.listener import listen
+from tests.helpers.ports import free_port
 from tests.live.datagrams import Words
-from tests.ports import free_port
 from tests.windows import model_sockets as model
 
 WINDOWS = pytest.mark.skipif(sys.platform != "win32", reason="needs Windows, or dev.py windows")

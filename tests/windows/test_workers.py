@@ -18,7 +18,7 @@ import pytest
 
 from nonsuch.support.subprocesses.executor import WorkerPool
 from nonsuch.support.system.interruptible_waits import result_of
-from tests import controls
+from tests.helpers import controls
 from tests.windows import consoles
 
 PATIENCE_SECONDS = 100

@@ -1,6 +1,6 @@
 """What the buttons of a page can ask of a fleet: one table of actions, with their checks.
 
-The dashboard's server and a browser's tab (`nonsuch.extras.play`) both answer with `perform`. So this file
+The dashboard's server and a browser's tab both answer with `perform`. So this file
 imports no web framework.
 """
 

@@ -24,8 +24,8 @@ from nonsuch.networks.coordinator.header import (
 )
 from nonsuch.networks.coordinator.records import decode_record, encode_record
 from nonsuch.work.target import TARGET_MAX, Target
+from tests.helpers.threads import traced_memory
 from tests.networks.coordinator.bench import stock_answer
-from tests.threads import traced_memory
 
 DATA = Path(__file__).parents[2] / "data" / "vectors" / "coordinator.json"
 VECTORS: list[dict[str, str]] = json.loads(DATA.read_text("utf-8"))["vectors"]

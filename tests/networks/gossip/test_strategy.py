@@ -14,8 +14,8 @@ from nonsuch.node import STRANGER, Connected, Erred, Persist, Received, Stopping
 from nonsuch.study import DoubleSpend, Selfish, Strategy, real_attacker
 from nonsuch.study.real_attacker import LEAD_BLOCKS_MAX, RealAttacker
 from nonsuch.work.presets import gossip
+from tests.helpers.threads import traced_memory
 from tests.networks.gossip.hand import Hand, chain, lazy, mined, sent, stored
-from tests.threads import traced_memory
 
 BLOCKS = chain(3)
 TIP = BLOCKS[-1].id

@@ -49,10 +49,10 @@ from nonsuch.support.basics.token_buckets import Budget
 from nonsuch.work.nonce import Raw
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
+from tests.helpers.threads import traced_memory
 from tests.networks.bench import Bench
 from tests.networks.peer.blocks import make_blocks
 from tests.networks.peer.own_strategies import MESSAGES
-from tests.threads import traced_memory
 
 UNIX = 1_700_000_000.0
 WORK = 16

@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING
 import psutil
 import pytest
 
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 
 if TYPE_CHECKING:
     from concurrent.futures import Future

@@ -37,7 +37,7 @@ from nonsuch.search.engines.dask import DaskEngine, open_dask
 from nonsuch.search.engines.dask_clusters import SILENT_SECONDS, connector_for
 from nonsuch.search.engines.distributed_search import search_on
 from nonsuch.search.engines.factory import open_piece_engine
-from tests.ports import free_port
+from tests.helpers.ports import free_port
 from tests.search.engines.dask_processes import (
     PATIENCE_SECONDS,
     DaskProcesses,

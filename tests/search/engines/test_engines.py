@@ -30,7 +30,7 @@ from nonsuch.search.searcher import search
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares
 from nonsuch.work.target import Target
-from tests.endings import await_end
+from tests.helpers.endings import await_end
 from tests.search.engines.dask_processes import freeze, kill, patient
 
 PUZZLE = presets.plain(b"engines ")

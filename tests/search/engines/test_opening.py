@@ -28,7 +28,7 @@ from nonsuch.search.machine import THREADS_MAX, default_threads
 from nonsuch.search.searcher import search
 from nonsuch.work import presets
 from nonsuch.work.goals import Lowest
-from tests.endings import await_end
+from tests.helpers.endings import await_end
 from tests.search.engines.dask_processes import freeze, kill
 
 PUZZLE = presets.plain(b"opening ")

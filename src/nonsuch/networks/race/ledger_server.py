@@ -19,8 +19,8 @@ When a node disconnects, the races that it has entered are forgotten. Its claims
 and it gets the result when it sends them again.
 
 **Names.** Two people may call their nodes `anna`. The ledger would take them for one winner, so the
-keeper numbers equal names (`nonsuch.support.basics.person_names`), and writes these into the claims. All
-nodes of one person with one name have the same name here too.
+keeper numbers equal names (`nonsuch.support.basics.person_names`), and writes these into the
+claims. All nodes of one person with one name have the same name here too.
 """
 
 from __future__ import annotations

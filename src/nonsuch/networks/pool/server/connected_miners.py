@@ -3,7 +3,8 @@
 A miner that is silent for too long stays in the list, but its rate and its slots do not count.
 
 **Names.** A miner chooses its own name, and a whole class may choose the same:
-`nonsuch.support.basics.person_names` numbers them. Facts, statistics and dashboards use these names.
+`nonsuch.support.basics.person_names` numbers them. Facts, statistics and dashboards use these
+names.
 """
 
 from __future__ import annotations
