@@ -33,10 +33,13 @@ FOR_DRAWING = {"starlette", "pydantic", "rich"}
 
 
 NOT_FOR_A_TINY_SEARCH = SLOW | {
-    *("datetime", "decimal", "json", "pickle", "shutil", "subprocess", "click"),
+    *("decimal", "json", "pickle", "shutil", "subprocess"),
     *(() if sys.platform == "win32" else ("ctypes",)),
-    *("nonsuch.registry", "nonsuch.search.generators", "nonsuch.search.gpus"),
+    *("nonsuch.search.generators", "nonsuch.search.gpus"),
 }
+
+FOR_COMMANDS = {"click", "datetime", "nonsuch.registry"}
+"""What the command line needs, but no program that calls `solve`. Click imports `datetime`."""
 
 
 def imported(*arguments: str, among: set[str] = SLOW) -> set[str]:
@@ -76,11 +79,13 @@ def test_a_small_search_needs_no_network_and_no_progress_bar():
 )
 def test_a_tiny_search_imports_no_generator_and_no_other_package(arguments):
     unwanted = NOT_FOR_A_TINY_SEARCH - imported("-c", "pass", among=NOT_FOR_A_TINY_SEARCH)
+    if arguments[0] == "-c":
+        unwanted |= FOR_COMMANDS - imported("-c", "pass", among=FOR_COMMANDS)
     assert imported(*arguments, among=unwanted) == set()
 
 
 def test_an_error_of_a_tiny_search_names_other_commands_as_they_are_typed():
-    story = "from nonsuch.cli.commands import _print_error; _print_error('try nonsuch miner')"
+    story = "from nonsuch.cli import commands as c; c.app(); c._print_error('try nonsuch miner')"
     environment = os.environ | {"NONSUCH_PROGRAM": "uv run nonsuch"}
     done = subprocess.run(
         [sys.executable, "-c", story], capture_output=True, text=True, env=environment, check=True

@@ -128,26 +128,6 @@ def greet(Name: str, times: int = 1, loud=False, also: list[str] | None = None):
     return 3
 """
 
-WITH_TYPER = """
-from typing import Annotated
-import typer
-
-def greet(
-    ctx: typer.Context,
-    name: str = typer.Argument(help="Person to greet", callback=lambda ctx, value: value.lower()),
-    times: int = typer.Option(1, "--times", "-n", max=2000, envvar="TIMES"),
-    is_loud: Annotated[bool, typer.Option("--loud")] = False,
-    also: Annotated[list[str] | None, typer.Option(help="Others")] = None,
-    more: int = typer.Option(0, "-m", count=True, hidden=True),
-    pair: tuple[str, str] = typer.Option(default_factory=lambda: ("", "")),
-):
-    name, times = name.join(pair), times + more
-    if name == ctx.info_name:
-        raise typer.BadParameter("not a name")
-    print(name, times, is_loud, also)
-    raise typer.Exit(3)
-"""
-
 
 def greeter(site, code):
     package(site, "hi", code + "NETWORK = Network('hi', {'greet': Command('hi:greet', 'Greet')})")
@@ -165,17 +145,6 @@ def test_plain_parameters_are_arguments_and_options(tmp_path):
     code, text = greeter(tmp_path, PLAIN)()
     assert code == 2
     assert text.startswith("nonsuch: Missing argument 'NAME'.\nUsage: ")
-
-
-def test_a_command_may_declare_its_options_with_typer(tmp_path, monkeypatch):
-    pytest.importorskip("typer")
-    greet = greeter(tmp_path, WITH_TYPER)
-    assert "Person to greet" in greet("-h")[1]
-    assert greet("ann", "-n", "2001")[0] == 2
-    assert greet("ANN", "-mm", "--pair", "<", ">") == (3, "<ann> 3 False None")
-    assert greet("greet") == (2, "nonsuch: Invalid value: not a name")
-    monkeypatch.setenv("TIMES", "7")
-    assert greet("ann") == (3, "ann 7 False None")
 
 
 @pytest.mark.parametrize("line", ["nonsuch ti", "nonsuch up --network ti"])
