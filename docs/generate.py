@@ -39,7 +39,7 @@ from nonsuch.cli.commands import app
 from nonsuch.cli.parameter_types import Parameter
 from nonsuch.settings import declared_settings
 from nonsuch.support.text.program_name import program
-from nonsuch.web.actions import ACTIONS
+from nonsuch.web.actions import actions_of
 from nonsuch.web.openapi import description
 
 DOCS = Path(__file__).resolve().parent
@@ -349,7 +349,7 @@ def routes() -> Iterator[str]:
         if operation := methods.get("get"):
             reading.append((f"`GET {path}`", escaped(operation["description"])))
         if operation := methods.get("post"):
-            needs = "yes" if ACTIONS[path].changes else "no"
+            needs = "yes" if actions_of("pool")[path].changes else "no"
             request = request_text(operation, schemas)
             acting.append((f"`POST {path}`", escaped(operation["description"]), request, needs))
     yield table(("Route", "Answer"), reading)

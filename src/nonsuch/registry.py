@@ -65,6 +65,7 @@ class Network:
     - `scenarios`: classes based on `Scenario`, by their names in `nonsuch simulate`;
     - `roles`: classes based on `Role`, by their names in `nonsuch check`;
     - `picture`: a class based on `Part`, which makes the dashboard's rows of its facts;
+    - `actions`: a dict with an `Action` for each path that its page's buttons post to;
     - `solver`: a function that has the network search for `nonsuch solve --pool`;
     - `miner`: a function that `nonsuch miner` calls if it has reached this network, not a pool;
     - `search_client`: a function that makes the client for the `--pool` of other nodes;
@@ -97,6 +98,7 @@ class Network:
     verifiers: Mapping[str, str] = field(default_factory=dict)
     simulated_pool: str = ""
     miner: str = ""
+    actions: str = ""
 
     @property
     def page(self) -> Path | None:

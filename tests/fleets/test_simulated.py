@@ -10,7 +10,6 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.errors import LocalError
-from nonsuch.extras.bitcoin.web import rows as bitcoin_rows
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.pool.web import rows as pool_rows
@@ -60,11 +59,6 @@ class Watched:
 
     def node(self, name: str) -> rows.Node:
         return self.fleet.feed.picture.board.nodes.rows[name]
-
-    def bitcoin(self) -> bitcoin_rows.BitcoinTotals:
-        (totals,) = self.table("bitcoin_totals").values()
-        assert isinstance(totals, bitcoin_rows.BitcoinTotals)
-        return totals
 
     def jobs(self) -> list[pool_rows.Job]:
         return [job for job in self.table("jobs").values() if isinstance(job, pool_rows.Job)]
@@ -318,49 +312,6 @@ async def test_the_lanes_of_a_race_are_in_the_time_of_its_picture(tmp_path: Path
         assert lane.started is None or lane.received - COMMIT_SECONDS < started
 
 
-async def test_a_bitcoin_pool_outlives_its_node_and_loses_blocks_to_a_longer_branch(
-    tmp_path: Path,
-) -> None:
-    pool = await watched("bitcoin", 4, tmp_path)
-    pool.pass_time(200)
-    won = pool.bitcoin().won
-    assert won >= 3
-    said = await pool.fleet.reorganise()
-    assert said == "The chain was reorganised: 3 blocks gave way to a longer branch of 4."
-    pool.pass_time(10)
-    assert pool.bitcoin().won == won - 3
-    assert any("has lost: a longer branch has replaced it" in told.text for told in pool.told)
-    await pool.fleet.kill("bitcoin-node")
-    pool.pass_until("pool lost its Bitcoin node")
-    with pytest.raises(LocalError, match="bitcoin-node is not running: restart it first"):
-        await pool.fleet.reorganise()
-    await pool.fleet.restart("bitcoin-node")
-    pool.pass_until("pool reached its Bitcoin node again")
-    await pool.fleet.kill("pool")
-    assert not pool.table("workers")
-    await pool.fleet.restart("pool")
-    await pool.fleet.cut("miner-1")
-    assert await pool.fleet.add("miner") == "miner-5 was started."
-    pool.pass_time(200)
-    assert pool.bitcoin().won > won
-    workers = {
-        key: row
-        for key, row in pool.table("workers").items()
-        if isinstance(row, bitcoin_rows.Worker)
-    }
-    assert {"miner-2", "miner-3", "miner-4", "miner-5"} <= workers.keys()
-    assert len({row.pays for row in workers.values()}) == len(workers)
-    assert all(row.pays.startswith("bcrt1q") and not row.refused for row in workers.values())
-    await pool.fleet.lie("miner-2")
-    pool.pass_until("miner-2 sent a share that does not count: difficulty")
-    pool.pass_time(10)
-    assert pool.bitcoin().refused
-    with pytest.raises(Unsupported, match="bitcoin-node cannot cheat"):
-        await pool.fleet.lie("bitcoin-node")
-    with pytest.raises(Unsupported, match="a simulated pool cannot reorganise a chain"):
-        await (await watched("pool", 1, tmp_path)).fleet.reorganise()
-
-
 @pytest.mark.parametrize(("network", "role"), [("bitcoin", "miner"), ("peer", "peer")])
 async def test_all_networks_can_have_the_same_number_of_nodes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, network: str, role: rows.Role
@@ -526,34 +477,6 @@ async def test_a_simulation_sees_every_message_between_its_nodes(tmp_path: Path)
     names = {each.name for each in gossip.fleet.members}
     assert {name for way in report.ways for name in way} == names
     assert gossip.table("links").keys() == names
-
-
-async def test_a_contest_is_directed_and_keeps_its_points_when_it_is_killed(tmp_path: Path) -> None:
-    lesson = await watched("contest", 3, tmp_path)
-    fleet = lesson.fleet
-
-    def points() -> dict[str, float]:
-        return {word: row.points for word, row in lesson.table("people").items()}
-
-    lesson.pass_time(100)
-    await fleet.direct("pause", "")
-    lesson.pass_time(30)
-    before = points()
-    assert sum(before.values()) == len(lesson.table("blocks")) > 3
-    assert fleet.feed.picture.part.summary().endswith(f"the most points: {max(before.values()):g}.")
-    await fleet.kill("contest")
-    with pytest.raises(LocalError, match="contest is not running: restart it first"):
-        await fleet.direct("begin", "")
-    await fleet.restart("contest")
-    await fleet.add("miner")
-    lesson.pass_time(30)
-    assert points() == {**before, "player4": 0}
-    assert all(lesson.node(name).linked for name in points())
-    with pytest.raises(LocalError, match="there is no person 'eve'"):
-        await fleet.direct("mute", "eve")
-    await fleet.direct("next", "")
-    lesson.pass_time(100)
-    assert any(row.tasks[2] for row in lesson.table("people").values())
 
 
 async def test_a_restarted_miner_keeps_its_name(tmp_path: Path) -> None:

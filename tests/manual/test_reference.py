@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch import PRESETS
-from nonsuch.web.actions import ACTIONS
+from nonsuch.web.actions import actions_of
 from tests.manual.test_readme import OPTIONS, ROOT
 
 PAGES = ROOT / "docs" / "reference"
@@ -82,7 +82,7 @@ def test_the_markdown_has_a_command_with_all_its_options(command: str) -> None:
 
 def test_the_markdown_has_all_actions_of_the_dashboard() -> None:
     text = (PAGES / "routes.md").read_text(encoding="utf-8")
-    assert set(re.findall(r"`POST (\S+)`", text)) == set(ACTIONS)
+    assert set(re.findall(r"`POST (\S+)`", text)) == set(actions_of("pool"))
 
 
 # Lists written by hand.

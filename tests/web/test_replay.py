@@ -12,6 +12,7 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
 from nonsuch.web import timeline as module
+from nonsuch.web.actions import perform
 from nonsuch.web.fleet import Fleet, MessagesPassed, ProcessKilled, Unsupported
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.picture import Picture
@@ -162,7 +163,7 @@ async def test_nothing_can_be_done_to_the_past(recording: Recording) -> None:
     for done in (
         *(replay.add("miner"), replay.lose(0.5), replay.heal()),
         *(replay.submit("m", 7), replay.record(on=True)),
-        *(replay.reorganise(), replay.play(0, 0)),
+        *(perform(replay, "/api/reorganise", b"", control=True), replay.play(0, 0)),
         *(Fleet(About("pool")).replay(None, True, None), Fleet(About("pool")).step()),
     ):
         with pytest.raises(Unsupported):

@@ -209,7 +209,7 @@ class ControlledFleet(Fleet, ABC):
 
     async def pay(self, payment: Payment) -> str:
         """Send a transaction, and return a sentence that names the nodes which took it."""
-        raise self._unsupported("take transactions")
+        raise self.unsupported("take transactions")
 
     def is_busy(self) -> bool:
         """Whether the fleet should leave out its next transaction."""
@@ -219,7 +219,8 @@ class ControlledFleet(Fleet, ABC):
         """What lets the pages of the dashboard mine; None if they cannot."""
         return None
 
-    def _unsupported(self, what: str) -> Unsupported:
+    def unsupported(self, what: str) -> Unsupported:
+        """See `Fleet`."""
         return Unsupported(f"{self.kind} cannot {what}")
 
     async def start(self, meanwhile: Meanwhile = _do_nothing) -> None:

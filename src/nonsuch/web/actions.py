@@ -1,36 +1,34 @@
-"""What the buttons of a page can ask of a fleet: one table of actions, with their checks.
+"""What the buttons of a page can ask of a fleet: the table of actions, with their checks.
 
-The dashboard's server and a browser's tab both answer with `perform`. So this file
-imports no web framework.
+This file has the actions that several networks share. A network declares its own in `actions`
+(`registry.Network`). The dashboard's server and a browser's tab both answer with `perform`. So
+this file imports no web framework.
 """
 
 from __future__ import annotations
 
+import functools
 import json
 import re
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from http import HTTPStatus
 from typing import Annotated, Any, Literal, NamedTuple
 
 import msgspec
 from msgspec import Meta
 
-from nonsuch.errors import LocalError, UnknownJob, check_text, shown
+from nonsuch import registry
+from nonsuch.errors import LocalError, UnknownJob, check_text
 from nonsuch.support.basics.word_lists import join_with_and
 from nonsuch.web.feed import TooManyClients
 from nonsuch.web.fleet import (
-    SENDER,
-    CoinOrder,
     Fleet,
     JobOver,
     NotAdmitted,
     UnknownNode,
     Unsupported,
 )
-from nonsuch.web.rows import Direction
-from nonsuch.web.tables import EXACT_MAX
-from nonsuch.work.target import ZERO_DIGITS_MAX
 
 NAME_CHARACTERS_MAX = 128
 MESSAGE_BYTES_MAX = 65_536
@@ -45,7 +43,6 @@ PAUSED = "The simulation is paused: click “Step” or “Play” to go on."
 Number = Annotated[float, Meta(ge=-sys.float_info.max, le=sys.float_info.max)]
 Text = Annotated[str, Meta(min_length=1, max_length=MESSAGE_BYTES_MAX)]
 Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARACTERS_MAX)]
-Upto = Annotated[int, Meta(ge=0, extra_json_schema={"maximum": UPTO_MAX})]
 
 
 class BadRequest(LocalError):
@@ -89,71 +86,10 @@ class Loss(ApiRequest, frozen=True):
     share: Annotated[float, Meta(ge=0, le=1)]
 
 
-class NewJob(ApiRequest, frozen=True):
-    """A job for the pool. `upto` is its last nonce."""
-
-    message: Text
-    upto: Upto
-
-    def __post_init__(self) -> None:
-        super().__post_init__()
-        _validate_last_nonce(self.upto)
-
-
-class NewTargetJob(ApiRequest, frozen=True):
-    """A job for the first hash that begins with `zeros` hex zeros. `upto` limits its nonces."""
-
-    message: Text
-    zeros: Annotated[int, Meta(ge=1, le=ZERO_DIGITS_MAX)]
-    upto: Upto | None = None
-
-    def __post_init__(self) -> None:
-        super().__post_init__()
-        _validate_last_nonce(self.upto or 0)
-
-
-def _validate_last_nonce(upto: int) -> None:
-    if upto > UPTO_MAX:  # msgspec has no bounds above 2**63.
-        raise BadRequest(f"upto: at most {UPTO_MAX:,}, not {shown(upto)}")
-
-
-class OnJob(ApiRequest, frozen=True):
-    """The id of a job. It is not part of the path, because it may have any characters."""
-
-    job: Name
-
-
 class Transaction(ApiRequest, frozen=True):
     """The text of a transaction."""
 
     text: Text
-
-
-class PeerTransaction(ApiRequest, frozen=True):
-    """A transaction for the peer `node`, or for any. The page follows those of the usual sender."""
-
-    text: Text
-    node: Name | None = None
-    sender: Name = SENDER
-
-
-class NewPayment(ApiRequest, frozen=True):
-    """A payment between named wallets, for the peer `node` or any. It may be `forged`."""
-
-    payer: Name
-    payee: Name
-    amount: Annotated[int, Meta(ge=1, le=EXACT_MAX)]
-    fee: Annotated[int, Meta(ge=0, le=EXACT_MAX)] = 0
-    node: Name | None = None
-    forged: bool = False
-
-
-class Directed(ApiRequest, frozen=True):
-    """What a contest should do, the person whom it should mute, and the task that should begin."""
-
-    to: Direction
-    person: Annotated[str, Meta(max_length=NAME_CHARACTERS_MAX)] = ""
-    task: int = 0
 
 
 class Switch(ApiRequest, frozen=True):
@@ -198,7 +134,7 @@ class Action(NamedTuple):
 
 NODE_PATH = "/api/nodes/{name}/{action}"
 
-ACTIONS = {
+_SHARED = {
     NODE_PATH: Action(
         "act",
         "Kill, freeze, resume, restart, cut off or reconnect a node, or make it cheat.",
@@ -212,58 +148,11 @@ ACTIONS = {
     "/api/heal": Action(
         "heal", "Restore all links, and lose no more messages.", None, lambda fleet, _: fleet.heal()
     ),
-    "/api/jobs": Action(
-        "submit",
-        "Submit a job to the pool.",
-        NewJob,
-        lambda fleet, body: fleet.submit(body.message, body.upto),
-    ),
-    "/api/jobs/target": Action(
-        "search",
-        "Submit a job with a target to the pool.",
-        NewTargetJob,
-        lambda fleet, body: fleet.submit_target(body.message, body.zeros, body.upto),
-    ),
-    "/api/jobs/pause": Action(
-        "pause", "Pause a job of the pool.", OnJob, lambda fleet, body: fleet.pause_job(body.job)
-    ),
-    "/api/jobs/resume": Action(
-        "resume", "Resume a paused job.", OnJob, lambda fleet, body: fleet.resume_job(body.job)
-    ),
-    "/api/jobs/cancel": Action(
-        "cancel", "Cancel a job of the pool.", OnJob, lambda fleet, body: fleet.cancel_job(body.job)
-    ),
     "/api/transactions": Action(
         "transact",
         "Send a transaction.",
         Transaction,
         lambda fleet, body: fleet.transact(body.text),
-    ),
-    "/api/mempool": Action(
-        "transact_at",
-        "Send a transaction to one peer, or as another sender.",
-        PeerTransaction,
-        lambda fleet, body: fleet.transact_at(body.node, body.sender, body.text),
-    ),
-    "/api/payments": Action(
-        "pay_coins",
-        "Pay coins from one wallet to another.",
-        NewPayment,
-        lambda fleet, body: fleet.pay_coins(CoinOrder(**msgspec.structs.asdict(body))),
-    ),
-    "/api/reorganise": Action(
-        "reorganise",
-        "Replace the last blocks of a Bitcoin chain by a longer branch.",
-        None,
-        lambda fleet, _: fleet.reorganise(),
-    ),
-    "/api/contest": Action(
-        "direct",
-        "Begin, pause or finish a contest, go on to another task or round, or mute a person.",
-        Directed,
-        lambda fleet, body: fleet.direct(
-            body.to, str(body.task) if body.to == "task" else body.person
-        ),
     ),
     "/api/recording": Action(
         "record", "Begin or end a recording.", Switch, lambda fleet, body: fleet.record(on=body.on)
@@ -306,6 +195,19 @@ _STATUSES: dict[type[BaseException], HTTPStatus] = {
 }
 
 
+@functools.cache
+def actions_of(name: str) -> Mapping[str, Action]:  # type: ignore[explicit-any]
+    """The actions by path, for a dashboard that shows this network.
+
+    It has those of all built-in networks, so that one generated client serves every dashboard.
+    """
+    actions = dict(_SHARED)
+    for network in (*registry.built_in().values(), registry.find(name)):
+        if network.actions:
+            actions |= network.load(network.actions, dict)
+    return actions
+
+
 def status_of(error: BaseException) -> HTTPStatus:
     """The status of the response that reports a `LocalError`."""
     return _STATUSES.get(type(error), HTTPStatus.BAD_REQUEST)
@@ -318,7 +220,7 @@ async def perform(fleet: Fleet, path: str, body: bytes, *, control: bool) -> str
     is changed at the moment of its pause.
     """
     node = _NODE.fullmatch(path)
-    action = ACTIONS.get(NODE_PATH if node else path)
+    action = actions_of(fleet.about().network).get(NODE_PATH if node else path)
     if action is None:
         raise Unsupported(f"there is no action {path[:80]!r}")
     if action.changes and not control:

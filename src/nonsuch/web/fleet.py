@@ -1,7 +1,7 @@
 """The interface between a dashboard and a fleet: processes, a simulation or a replay.
 
 A fleet reports its actions as facts of the node "", so that they are recorded and replayed like all
-others. The page's buttons call the actions of `Fleet` and nothing else.
+others. The page's buttons call the actions of `Fleet`, or those that a network's own fleet adds.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import NamedTuple
 from nonsuch.errors import LocalError
 from nonsuch.reporting import Fact
 from nonsuch.support.basics.person_names import SENDER as SENDER
-from nonsuch.web.rows import About, Direction
+from nonsuch.web.rows import About
 
 
 class Unsupported(LocalError):
@@ -144,95 +144,88 @@ class Fleet:
         """The description of the network."""
         return self._about
 
-    def _unsupported(self, what: str) -> Unsupported:
+    def unsupported(self, what: str) -> Unsupported:
+        """The error for an action that this fleet cannot do."""
         return Unsupported(f"{self._about.title or 'this network'} cannot {what}")
 
     async def kill(self, name: str) -> str:
         """Kill a node (SIGKILL)."""
-        raise self._unsupported(f"kill {name}")
+        raise self.unsupported(f"kill {name}")
 
     async def freeze(self, name: str) -> str:
         """Freeze a node (SIGSTOP)."""
-        raise self._unsupported(f"freeze {name}")
+        raise self.unsupported(f"freeze {name}")
 
     async def thaw(self, name: str) -> str:
         """Let a frozen node continue (SIGCONT)."""
-        raise self._unsupported(f"resume {name}")
+        raise self.unsupported(f"resume {name}")
 
     async def restart(self, name: str) -> str:
         """Start a node again, with the data that it has on disk."""
-        raise self._unsupported(f"restart {name}")
+        raise self.unsupported(f"restart {name}")
 
     async def lie(self, name: str) -> str:
         """Restart a node as one that lies."""
-        raise self._unsupported(f"make {name} cheat")
+        raise self.unsupported(f"make {name} cheat")
 
     async def cut(self, name: str) -> str:
         """Cut a node off from all others."""
-        raise self._unsupported(f"cut {name} off")
+        raise self.unsupported(f"cut {name} off")
 
     async def mend(self, name: str) -> str:
         """Undo `cut`."""
-        raise self._unsupported(f"reconnect {name}")
+        raise self.unsupported(f"reconnect {name}")
 
     async def add(self, role: str) -> str:
         """Add a node."""
-        raise self._unsupported(f"add a {role}")
+        raise self.unsupported(f"add a {role}")
 
     async def lose(self, share: float) -> str:
         """Lose this share of all messages, from 0 to 1."""
-        raise self._unsupported("lose messages")
+        raise self.unsupported("lose messages")
 
     async def heal(self) -> str:
         """Restore all links, and lose no more messages."""
-        raise self._unsupported("restore links")
+        raise self.unsupported("restore links")
 
     async def submit(self, message: str, upto: int) -> str:
         """Give the pool a job: the lowest hash of nonces 0 to `upto`, both included."""
-        raise self._unsupported("take jobs")
+        raise self.unsupported("take jobs")
 
     async def submit_target(self, message: str, zeros: int, upto: int | None) -> str:
         """Give the pool a job: the first nonce whose hash begins with `zeros` hex zeros.
 
         With `upto`, the job ends at that nonce at the latest.
         """
-        raise self._unsupported("take jobs with a target")
+        raise self.unsupported("take jobs with a target")
 
     async def pause_job(self, job: str) -> str:
         """Pause the pool's job with this id. It keeps its progress."""
-        raise self._unsupported("pause jobs")
+        raise self.unsupported("pause jobs")
 
     async def resume_job(self, job: str) -> str:
         """Undo `pause_job`."""
-        raise self._unsupported("resume jobs")
+        raise self.unsupported("resume jobs")
 
     async def cancel_job(self, job: str) -> str:
         """End the pool's job with this id without an answer."""
-        raise self._unsupported("cancel jobs")
+        raise self.unsupported("cancel jobs")
 
     async def transact(self, text: str) -> str:
         """Send a transaction to a peer, or to every node of a race."""
-        raise self._unsupported("take transactions")
+        raise self.unsupported("take transactions")
 
     async def transact_at(self, name: str | None, sender: str, text: str) -> str:
         """Send a transaction of this sender to the peer with this name; for None, to any."""
-        raise self._unsupported("take a transaction for one node, or from another sender")
+        raise self.unsupported("take a transaction for one node, or from another sender")
 
     async def pay_coins(self, order: CoinOrder) -> str:
         """Sign a payment, and send it to a peer."""
-        raise self._unsupported("pay coins: only `up --network peer --coins` has wallets")
-
-    async def reorganise(self) -> str:
-        """Replace the last blocks of a Bitcoin chain by a longer branch."""
-        raise self._unsupported("reorganise a chain")
-
-    async def direct(self, direction: Direction, word: str) -> str:
-        """Direct a contest. `word` is a task's number, or a person's name in blocks."""
-        raise self._unsupported("be directed: only a contest can")
+        raise self.unsupported("pay coins: only `up --network peer --coins` has wallets")
 
     async def record(self, *, on: bool) -> str:
         """Begin or end a recording."""
-        raise self._unsupported("be recorded")
+        raise self.unsupported("be recorded")
 
     def recording(self) -> Path | None:
         """The file of the current recording, or of the last one."""
@@ -240,7 +233,7 @@ class Fleet:
 
     async def replay(self, at: float | None, paused: bool | None, speed: float | None) -> str:
         """Change the clock of a replay or a simulation. None leaves a value as it is."""
-        raise self._unsupported("move a clock: only a replay or a simulation can")
+        raise self.unsupported("move a clock: only a replay or a simulation can")
 
     async def step(self) -> str:
         """Pause a replay or a simulation at its next event."""
@@ -248,4 +241,4 @@ class Fleet:
 
     async def play(self, point: int, run: int) -> str:
         """Play a run of a point of a study, and show its blocks."""
-        raise self._unsupported("simulate a run: only a study can")
+        raise self.unsupported("simulate a run: only a study can")

@@ -60,7 +60,7 @@ _SENTENCE = _json_schema_ref("Sentence")
 _UNTYPED: dict[str, object] = {"application/json": {"schema": {}}}
 _ACTION_ERRORS = (400, 403, 404, 409, 422)
 
-_OPERATIONS = (
+_READING = (
     _Operation(
         "get",
         "/api/picture",
@@ -92,22 +92,23 @@ _OPERATIONS = (
         "Whether requests from here may change anything. Everybody may read an open dashboard.",
         _json_schema_ref("Allowed"),
     ),
-    *(
-        _Operation(
-            "post", path, action.name, action.summary, _SENTENCE, _ACTION_ERRORS, action.request
-        )
-        for path, action in actions.ACTIONS.items()
-    ),
 )
 
 
 @functools.cache
 def description(network: str) -> dict[str, object]:
     """The whole document, for a dashboard that shows this network."""
+    operations = [*_READING]
+    operations += (
+        _Operation(
+            "post", path, action.name, action.summary, _SENTENCE, _ACTION_ERRORS, action.request
+        )
+        for path, action in actions.actions_of(network).items()
+    )
     paths: dict[str, dict[str, object]] = {}
-    for operation in _OPERATIONS:
+    for operation in operations:
         paths.setdefault(operation.path, {})[operation.method] = _describe_operation(operation)
-    requests = [operation.request for operation in _OPERATIONS if operation.request]
+    requests = [operation.request for operation in operations if operation.request]
     _, answers = msgspec.json.schema_components([Allowed, Sentence])
     types = [_picture_message_type(network), *requests]
     # In one call, msgspec would rename `Sentence` if a plug-in has a row with the same name.

@@ -20,7 +20,6 @@ GONE: frozenset[NodeState] = frozenset({"dead", "left"})
 Kind = Literal["info", "good", "bad", "fault"]
 MarkKind = Literal["fork", "bad", "fault"]
 TravelKind = Literal["block", "work", "answer", "message"]
-Direction = Literal["begin", "pause", "next", "task", "again", "finish", "mute", "unmute"]
 
 
 class About(msgspec.Struct):

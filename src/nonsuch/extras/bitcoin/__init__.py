@@ -26,5 +26,6 @@ NETWORK = Network(
     simulated=".fleets.simulated:BitcoinSimulation",
     scenarios={"bitcoin": ".scenarios.bitcoin:BitcoinScenario"},
     picture=".web.picture:BitcoinPart",
+    actions=".web.actions:ACTIONS",
     view="web/page",
 )

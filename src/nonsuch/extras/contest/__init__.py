@@ -26,6 +26,7 @@ NETWORK = Network(
     roles={"contest": ".check.role:ContestMiner"},
     picture=".web.picture:ContestPart",
     miner=".cli.player:play_contest",
+    actions=".web.actions:ACTIONS",
     view="web/page",
     pages={"students": "the rules, an example of the present task, and starter programs"},
     downloads=tuple(f"../../samples/{name}" for name in _STARTERS),

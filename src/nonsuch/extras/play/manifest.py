@@ -28,6 +28,7 @@ def menu() -> dict[str, dict[str, str]]:
     """The networks and the studies, each with a title. This imports all that a tab needs."""
     from nonsuch.scenarios.plans import Plan
     from nonsuch.study.loading import built_in
+    from nonsuch.web.actions import actions_of
 
     for module in ("nonsuch.extras.play.tab", "nonsuch.extras.play.studies"):
         import_module(module)
@@ -35,6 +36,7 @@ def menu() -> dict[str, dict[str, str]]:
     for name, network in registry.built_in().items():
         network.load(network.simulated, type)
         network.load(network.picture, type)
+        actions_of(name)
         networks[name] = network.load(network.plan, Plan).title
     studies = {name: experiment.question for name, experiment in built_in().items()}
     return {"network": networks, "study": studies}

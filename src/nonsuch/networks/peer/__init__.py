@@ -38,6 +38,7 @@ NETWORK = Network(
         "peer-splits": ".scenarios.splits:PeerSplitScenario",
         "peer-published": ".scenarios.mixed:MixedPeerScenario",
     },
+    actions=".web.actions:ACTIONS",
     view="web/page",
     picture=".web.picture:PeerPart",
     records={"peer of a dialect": ".dialects.ledger", "peer": ".records"},

@@ -45,5 +45,6 @@ NETWORK = Network(
     search_client=".cli.requests:search_client",
     simulated_pool=".scenarios.chain_pool:add_pool",
     records={"pool": ".records"},
+    actions=".web.actions:ACTIONS",
     view="web/page",
 )

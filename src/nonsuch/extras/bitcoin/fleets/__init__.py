@@ -7,6 +7,7 @@ from abc import abstractmethod
 
 from nonsuch.extras.bitcoin.address import format_address
 from nonsuch.extras.bitcoin.plan import PLAN
+from nonsuch.extras.bitcoin.web.actions import Reorganising
 from nonsuch.fleets.base import ControlledFleet
 from nonsuch.support.text.formatting import plural
 from nonsuch.web.fleet import Asked
@@ -27,13 +28,13 @@ def stratum_user(miner: str) -> str:
     return f"{format_address(KEY_HASH + digest[:20], 'regtest')}.{miner}"
 
 
-class BitcoinFleet(ControlledFleet):
+class BitcoinFleet(Reorganising, ControlledFleet):
     """A fleet whose chain can be reorganised."""
 
     plan = PLAN
 
     async def reorganise(self) -> str:
-        """See `Fleet`."""
+        """See `Reorganising`."""
         async with self._acting:
             self._check_awake(PLAN.source)
             blocks = await self._force_reorg()

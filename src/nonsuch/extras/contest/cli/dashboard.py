@@ -19,6 +19,7 @@ from nonsuch.cli.node_dashboard import POLL_SECONDS, NodeDashboard, Page
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.errors import LocalError
 from nonsuch.extras.contest.contest import Contest
+from nonsuch.extras.contest.web.actions import Directing, Direction
 from nonsuch.extras.contest.web.lecturer_controls import BUTTONS, control_of, reports_of
 from nonsuch.extras.contest.web.projector import public_facts
 from nonsuch.extras.contest.wire import PlayerWire
@@ -28,8 +29,7 @@ from nonsuch.live.tcp import Address
 from nonsuch.node import LOCAL, Received
 from nonsuch.support.system.durable_files import write_private
 from nonsuch.support.text.addresses import HostPort, own_host
-from nonsuch.web.fleet import Fleet
-from nonsuch.web.rows import About, Direction
+from nonsuch.web.rows import About
 
 if TYPE_CHECKING:
     from nonsuch.web.mining import Mining
@@ -132,7 +132,7 @@ class LecturerPage(NodeDashboard):
         return sentence
 
 
-class _LecturerButtons(Fleet):
+class _LecturerButtons(Directing):
     """Does what the buttons of the page say."""
 
     def __init__(self, about: About, dashboard: LecturerPage) -> None:

@@ -11,19 +11,19 @@ from abc import abstractmethod
 from nonsuch.extras.contest.controls import Control
 from nonsuch.extras.contest.plan import PLAN
 from nonsuch.extras.contest.records import Stage
+from nonsuch.extras.contest.web.actions import Directing, Direction
 from nonsuch.extras.contest.web.lecturer_controls import control_of
 from nonsuch.extras.contest.web.picture import ContestPart
 from nonsuch.fleets.base import ControlledFleet
-from nonsuch.web.rows import Direction
 
 
-class DirectedFleet(ControlledFleet):
-    """A fleet with the lecturer's buttons."""
+class DirectedFleet(Directing, ControlledFleet):
+    """A fleet that controls its contest."""
 
     plan = PLAN
 
     async def direct(self, direction: Direction, word: str) -> str:
-        """See `Fleet`."""
+        """See `Directing`."""
         async with self._acting:
             self._check_awake(PLAN.hub)
             part = self.feed.picture.part

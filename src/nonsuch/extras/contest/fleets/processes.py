@@ -6,10 +6,10 @@ from nonsuch.extras.contest.controls import Control
 from nonsuch.extras.contest.fleets import DirectedFleet
 from nonsuch.extras.contest.marks import MINE
 from nonsuch.extras.contest.plan import PLAN
+from nonsuch.extras.contest.web.actions import Direction
 from nonsuch.extras.contest.web.lecturer_controls import BUTTONS
 from nonsuch.fleets.processes import Arguments, Ports, ProcessFleet, at
 from nonsuch.scenarios.plans import Member
-from nonsuch.web.rows import Direction
 
 
 class ContestProcesses(DirectedFleet, ProcessFleet):

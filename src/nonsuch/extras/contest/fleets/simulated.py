@@ -12,11 +12,11 @@ from nonsuch.extras.contest.marks import MINE
 from nonsuch.extras.contest.plan import PLAN
 from nonsuch.extras.contest.player import ContestPlayer
 from nonsuch.extras.contest.settings import ContestSettings
+from nonsuch.extras.contest.web.actions import Direction
 from nonsuch.extras.contest.web.lecturer_controls import reports_of
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.plans import Member
-from nonsuch.web.rows import Direction
 
 LOOKS = 2.0
 """How often a simulated contest reports its table in a real second, at most."""

@@ -17,8 +17,8 @@ from nonsuch.extras.contest.blocks import TextBlock
 from nonsuch.extras.contest.contest import Contest
 from nonsuch.extras.contest.marks import FIND, TASKS
 from nonsuch.extras.contest.records import Stage
+from nonsuch.extras.contest.web.actions import Direction
 from nonsuch.web.node_reports import BLOCKS_MAX, BlockSeen, ChainSeen
-from nonsuch.web.rows import Direction
 
 BUTTONS: dict[str, Direction] = {
     "start": "begin",

@@ -279,7 +279,7 @@ class _SinglePeerFleet(Fleet):
     async def transact_at(self, name: str | None, sender: str, text: str) -> str:
         """See `Fleet`."""
         if name not in (None, self._about.reporter):
-            raise self._unsupported(f"send a transaction to {name}")
+            raise self.unsupported(f"send a transaction to {name}")
         await submit_transaction(sender, text, *self._address)
         return f"The peer accepted the transaction. A block has {BLOCK_TRANSACTIONS}."
 

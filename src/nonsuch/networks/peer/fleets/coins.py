@@ -56,7 +56,7 @@ class CoinFleet(ControlledFleet):
 
     async def transact_at(self, name: str | None, sender: str, text: str) -> str:
         """See `Fleet`."""
-        raise self._unsupported("take a text as a transaction: send a payment")
+        raise self.unsupported("take a text as a transaction: send a payment")
 
     def _miner_address(self, peer: str) -> str:
         """The address for the rewards of a peer, whose name ends with its number."""

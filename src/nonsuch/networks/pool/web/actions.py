@@ -8,18 +8,83 @@ from __future__ import annotations
 
 import random
 from abc import ABC, abstractmethod
+from typing import Annotated
 
-from nonsuch.errors import LocalError, UnknownJob
+from msgspec import Meta
+
+from nonsuch.errors import LocalError, UnknownJob, shown
 from nonsuch.networks.pool.client import SHORT_JOB_BYTES, Client, request_of
 from nonsuch.networks.pool.messages import Schedule, Submit, Withdraw
+from nonsuch.web.actions import UPTO_MAX, Action, ApiRequest, BadRequest, Name, Text
 from nonsuch.web.fleet import Fleet, JobOver
 from nonsuch.work.questions import Subject
-from nonsuch.work.target import Target
+from nonsuch.work.target import ZERO_DIGITS_MAX, Target
 
 _OVER = {"done": "has finished", "expired": "has finished", "cancelled": "was cancelled"}
 """What has become of a job, by the `cause` of the pool's refusal."""
 
 Change = Schedule | Withdraw
+
+Upto = Annotated[int, Meta(ge=0, extra_json_schema={"maximum": UPTO_MAX})]
+
+
+class NewJob(ApiRequest, frozen=True):
+    """A job for the pool. `upto` is its last nonce."""
+
+    message: Text
+    upto: Upto
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        _validate_last_nonce(self.upto)
+
+
+class NewTargetJob(ApiRequest, frozen=True):
+    """A job for the first hash that begins with `zeros` hex zeros. `upto` limits its nonces."""
+
+    message: Text
+    zeros: Annotated[int, Meta(ge=1, le=ZERO_DIGITS_MAX)]
+    upto: Upto | None = None
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        _validate_last_nonce(self.upto or 0)
+
+
+def _validate_last_nonce(upto: int) -> None:
+    if upto > UPTO_MAX:  # msgspec has no bounds above 2**63.
+        raise BadRequest(f"upto: at most {UPTO_MAX:,}, not {shown(upto)}")
+
+
+class OnJob(ApiRequest, frozen=True):
+    """The id of a job. It is not part of the path, because it may have any characters."""
+
+    job: Name
+
+
+ACTIONS = {
+    "/api/jobs": Action(
+        "submit",
+        "Submit a job to the pool.",
+        NewJob,
+        lambda fleet, body: fleet.submit(body.message, body.upto),
+    ),
+    "/api/jobs/target": Action(
+        "search",
+        "Submit a job with a target to the pool.",
+        NewTargetJob,
+        lambda fleet, body: fleet.submit_target(body.message, body.zeros, body.upto),
+    ),
+    "/api/jobs/pause": Action(
+        "pause", "Pause a job of the pool.", OnJob, lambda fleet, body: fleet.pause_job(body.job)
+    ),
+    "/api/jobs/resume": Action(
+        "resume", "Resume a paused job.", OnJob, lambda fleet, body: fleet.resume_job(body.job)
+    ),
+    "/api/jobs/cancel": Action(
+        "cancel", "Cancel a job of the pool.", OnJob, lambda fleet, body: fleet.cancel_job(body.job)
+    ),
+}
 
 
 def job_for(
