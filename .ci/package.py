@@ -118,7 +118,7 @@ def install(wheel: Path, folder: Path) -> Path:
 
 
 def try_command(nonsuch: Path, folder: Path) -> None:
-    """Solve a puzzle, mine a job and run a sample. hashlib gives the expected answers."""
+    """Solve a puzzle, mine a job, run the demonstrations and a sample. hashlib gives the hashes."""
     hashes = [hashlib.sha256(f"{MESSAGE}{nonce}".encode()).hexdigest() for nonce in range(UPTO + 1)]
     expect("--version", run(nonsuch, "--version").strip(), f"nonsuch {version.current()}")
 
@@ -132,6 +132,10 @@ def try_command(nonsuch: Path, folder: Path) -> None:
         with started(nonsuch, "miner", address, "--json"):
             mined = json.loads(run(nonsuch, "submit", address, MESSAGE, "--upto", UPTO, "--json"))
     expect("submit", mined["hash"], min(hashes))
+
+    say("running both demonstrations")
+    run(nonsuch, "up", "--demo")
+    run(nonsuch, "up", "--network", "peer", "--coins", "--demo")
 
     say("running a script of the documentation")
     run(nonsuch, "files", "own_node.py", "--to", folder)

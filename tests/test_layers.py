@@ -2,8 +2,8 @@
 
 The package is a stack of areas, `nonsuch/<area>`, and an import is an arrow from one to another.
 Every module is read, not run, so an import inside a function or under `if TYPE_CHECKING` counts: an
-arrow is an arrow. A new area needs a line in `MAY_IMPORT`: that is the moment to think about it.
-`test_systems.py` has the rule for calls that differ between systems.
+arrow is an arrow. A new area needs a place in `LAYERS`: that is the moment to think about it.
+`project/test_systems.py` has the rule for calls that differ between systems.
 """
 
 from __future__ import annotations
@@ -18,98 +18,52 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.extras.play.manifest import is_shipped
+from nonsuch.registry import CENTRE
 
 PACKAGE = Path(__file__).parents[1] / "src" / "nonsuch"
 
 FACADE = "the public names"
 """`nonsuch/__init__.py` as an area of its own, and what `from nonsuch import Target` reads."""
 
-MAY_IMPORT = {
-    "errors": set[str](),
-    "version": set[str](),
-    "basics": {"errors"},
-    "reporting": set(),
-    "system": set(),
-    "text": {"system", "basics", "errors"},
-    "protocols": {"errors"},
-    "registry": {"errors"},
-    "settings": {"text", "errors"},
-    "work": {"basics", "errors"},
-    "node": {"work", "errors"},
-    "effects": {"node"},
-    "tally": {"reporting", "node"},
-    "class_lists": {"text", "basics", "errors"},
-    "subprocesses": {"system", "basics", "errors"},
-    "search": {"subprocesses", "system", "text", "basics", "work", "errors"},
-    "chain": {"reporting", "basics", "work", "errors"},
-    "core": {"basics", "reporting", "node", "errors"},
-    "networks": {
-        *("registry", "core", "settings", "reporting", "chain", "node"),
-        *("protocols", "class_lists", "text", "basics", "work", "errors"),
-    },
-    "sim": {"effects", "tally", "node", "protocols", "basics", "work", "errors"},
-    "scenarios": {
-        *("sim", "networks", "registry", "core", "reporting", "node"),
-        *("protocols", "work", "errors"),
-    },
-    "study": {
-        *("scenarios", "sim", "networks", "node", "text", "basics", "version", "work", "errors"),
-        "search",  # only its count of processors
-        "subprocesses",
-        "chain",  # the rules for the difficulty
-        "system",
-    },
-    "live": {
-        *("search", "subprocesses", "system", "effects", "tally", "node"),
-        *("protocols", "text", "work", "errors"),
-    },
-    "drivers": {
-        *("networks", "live", "search", "system", "reporting", "node"),
-        *("protocols", "text", "basics", "work", "errors"),
-    },
-    "checking": {
-        *("networks", "live", "search", "subprocesses", "system", "class_lists", "chain", "node"),
-        *("protocols", "text", "basics", "work", "errors"),
-    },
-    FACADE: {"drivers", "live", "search", "version", "work", "errors"},  # drivers and live lazily
+LAYERS = {
+    "base": ("errors", "version", "reporting", "basics", "system", "text", "subprocesses"),
+    "rules": (
+        *("protocols", "registry", "settings", "work", "chain"),
+        *("node", "core", "effects", "tally"),
+    ),
+    "subject": ("search", "networks"),
+    "runners": ("live", "sim", "scenarios", "drivers", "solving", "checking", "study"),
+    "interfaces": ("web", "fleets", FACADE, "cli", "faces", "samples", "__main__"),
 }
-BELOW = set(MAY_IMPORT)
-MAY_IMPORT |= {"web": BELOW, "fleets": BELOW | {"web"}}
-MAY_IMPORT |= {"cli": BELOW | {"web", "fleets"}, "faces": BELOW | {"cli"}, "__main__": {"cli"}}
-MAY_IMPORT[FACADE] |= {"fleets"}  # lazily, for `Simulation`
-MAY_IMPORT |= {
-    "solving": {"drivers", "live", "search", "system", "text", "basics", "work", "errors"}
-}
-MAY_IMPORT[FACADE] |= {"solving"}
-MAY_IMPORT |= {"samples": BELOW | {"cli"}}
-MAY_IMPORT |= {"play": {"fleets", "web", "study", "scenarios", "registry", "text", "errors"}}
+"""An area may import those before it. The folders of `support` are areas of their own."""
+
+ORDER = [area for layer in LAYERS.values() for area in layer]
+
+VIRTUAL = {*LAYERS["rules"], "networks", "sim", "scenarios"}
+REAL = {"system", "subprocesses", "search", "live"}
+"""What runs in virtual time does not import what needs a real machine."""
 
 PARTS = {
     **{each: each for each in ("cli", "fleets", "web", "scenarios")},
     "plan": "scenarios",
     "check": "checking",
     **dict.fromkeys(("bitcoind", "ledgers", "submitting", "wallet_files"), "drivers"),
+    **dict.fromkeys(("httpclient", "notifications", "notification_targets"), "live"),
+    "share_hash": "search",
 }
 """The areas of these files and folders in the folder of a network, or in `study/`.
 
 All others in the folder of a network are its cores: the area `networks`.
 """
 
-EXTRAS = (
-    *("networks.bitcoin", "networks.contest", "study", "checking", "class_lists", "play"),
-    *("cli.commands.check", "cli.commands.submissions", "samples"),
-)
-"""Bitcoin, classes, studies and samples, with each network's `check`. The rest is the centre."""
+EXTRA_AREAS = {"class_lists": "text", "homework": "checking", "play": "fleets"}
+"""The areas of the extras that are not networks."""
 
-INTO_EXTRAS = {
-    # `nonsuch miner` also plays in a contest.
-    ("nonsuch.networks.pool.cli.miner", "nonsuch.extras.contest.cli.player"),
-    # `nonsuch gossip --strategy` runs an attack of the studies.
-    ("nonsuch.networks.gossip.cli.gossip", "nonsuch.study.loading"),
-    ("nonsuch.networks.gossip.cli.gossip", "nonsuch.study.real_attacker"),
-}
-"""The only imports of an extra by the centre. Each stands inside a function."""
+BESIDE_THE_CENTRE = ("study", "checking", "samples")
+"""They stay outside `extras/`, because programs of users import them."""
+
+STRATEGIES = {"nonsuch.study.loading", "nonsuch.study.real_attacker"}
+"""The centre imports only these of them: `nonsuch gossip --strategy` runs an attack of a study."""
 
 CORES = {"core", "node", "protocols", "networks", "chain", "work"}
 OUTSIDE_WORLD = {
@@ -137,21 +91,33 @@ def _imported_names(module: str, source: str, is_package: bool) -> Iterator[str]
 
 
 def area_of(name: str) -> str:
-    """The area of a name of ours: its second part, that of a network's part, or the facade."""
-    if owner := owner_of(name):
-        part = name.partition(f".{owner}.")[2].partition(".")[0]
-        return PARTS.get(part, name.split(".")[1])
-    # `from nonsuch import Target` names no area; neither does `import nonsuch`.
-    area = name.split(".")[1] if "." in name else FACADE
-    is_object = name.count(".") == 1 and area not in MAY_IMPORT
-    return FACADE if is_object else area
+    """The area of a name of ours: its folder, that of a network's part, or the facade."""
+    match name.split(".")[1:]:
+        case ["networks", _, *parts] | ["extras", "bitcoin" | "contest", *parts]:
+            return PARTS.get(parts[0], "networks") if parts else "networks"
+        case ["study", part, *_] | ["extras", "homework", "cli" as part, *_] if part in PARTS:
+            return PARTS[part]
+        case ["extras", extra, *_]:
+            return EXTRA_AREAS.get(extra, extra)
+        case ["extras" | "support"]:
+            return "errors"  # Their `__init__.py` imports nothing.
+        case ["support", area, *_] | [area, _, *_]:
+            return area
+        case [area] if area in ORDER:
+            return area
+        case _:  # `from nonsuch import Target` names no area; neither does `import nonsuch`.
+            return FACADE
 
 
 def owner_of(name: str) -> str:
     """The network that a name is in, or "study"; an empty text for all other names."""
-    match name.split("."):
-        case ["nonsuch", "networks", owner, *_] | ["nonsuch", "study" as owner, *_]:
+    match name.split(".")[1:]:
+        case ["networks", owner, *_] | ["extras", "bitcoin" | "contest" as owner, *_]:
             return owner
+        case ["extras", "homework", owner, *_] if owner in CENTRE:
+            return owner
+        case ["study", *_]:
+            return "study"
         case _:
             return ""
 
@@ -160,20 +126,15 @@ def is_ours(name: str) -> bool:
     return name.split(".")[0] == "nonsuch"
 
 
-def is_extra(name: str) -> bool:
-    is_listed = any(f"{name}.".startswith(f"nonsuch.{extra}.") for extra in EXTRAS)
-    return is_listed or area_of(name) == "checking"
-
-
-def is_excepted(module: str, name: str) -> bool:
-    return (module, name.rpartition(".")[0]) in INTO_EXTRAS
+def is_in(name: str, *folders: str) -> bool:
+    return any(f"{name}.".startswith(f"nonsuch.{folder}.") for folder in folders)
 
 
 def violations(module: str, source: str, *, is_package: bool = False) -> list[str]:
     """What is wrong with a module's imports, a line for each."""
     home = area_of(module)
-    if home not in MAY_IMPORT:
-        return [f"{module}: no rule for the area {home!r}; add it to MAY_IMPORT"]
+    if home not in ORDER:
+        return [f"{module}: no rule for the area {home!r}; add it to LAYERS"]
     names = imported_names(module, source, is_package=is_package)
     reasons = ((name, forbidden(module, home, name)) for name in names)
     return [f"{module} imports {name}: {reason}" for name, reason in reasons if reason]
@@ -190,17 +151,21 @@ def forbidden_ours(module: str, home: str, name: str) -> str:
         "nonsuch.support.basics.plain_numbers."
     ):
         return "work/ranges.py imports nothing of ours but the conversion of numbers"
-    ours, theirs = owner_of(module), owner_of(name)
-    knows = home in (FACADE, "solving", "faces", "samples") or (home, theirs) == ("play", "study")
-    if ours not in ("", "study") and theirs not in ("", "study", ours):
-        if not is_excepted(module, name):
-            return "networks never import each other; what they share moves down"
-    elif theirs and not ours and not knows:
-        return "shared code finds a network through the registry"
-    if area != home and area not in MAY_IMPORT[home]:
-        return f"{home} may not import {area}"
-    if is_extra(name) and not is_extra(module) and not is_excepted(module, name):
+    if is_in(name, "extras") and not is_in(module, "extras"):
+        return "nothing outside extras/ imports it"
+    is_strategy = owner_of(module) == "gossip" and name.rpartition(".")[0] in STRATEGIES
+    is_centre = not is_in(module, "extras", *BESIDE_THE_CENTRE)
+    if is_centre and is_in(name, *BESIDE_THE_CENTRE) and not is_strategy:
         return "the centre does not import the extras"
+    ours, theirs = owner_of(module), owner_of(name)
+    is_tab = is_in(module, "extras.play")
+    knows = home in (FACADE, "solving", "faces", "samples") or (is_tab and theirs == "study")
+    if ours not in ("", "study") and theirs not in ("", "study", ours):
+        return "networks never import each other; what they share moves down"
+    if theirs and not ours and not knows:
+        return "shared code finds a network through the registry"
+    if area not in ORDER[: ORDER.index(home) + 1] or ((home in VIRTUAL or is_tab) and area in REAL):
+        return f"{'play' if is_tab else home} may not import {area}"
     return ""
 
 
@@ -230,12 +195,18 @@ def test_every_arrow_of_the_package_points_down() -> None:
     assert not found, "\n".join(found)
 
 
-@pytest.mark.parametrize(("module", "extra"), sorted(INTO_EXTRAS))
-def test_the_centre_loads_an_extra_only_when_a_user_asks_for_it(module: str, extra: str) -> None:
-    (path,) = (path for path in MODULES if module_name(path) == module)
-    indents = re.findall(rf"^( *)from {extra} import", path.read_text("utf-8"), re.MULTILINE)
+@pytest.mark.parametrize("extra", sorted(STRATEGIES))
+def test_the_centre_loads_a_study_only_when_a_user_asks_for_it(extra: str) -> None:
+    source = (PACKAGE / "networks/gossip/cli/gossip.py").read_text("utf-8")
+    indents = re.findall(rf"^( *)from {extra} import", source, re.MULTILINE)
     assert indents
     assert "" not in indents
+
+
+def test_only_the_registry_names_an_extra() -> None:
+    outside = (path for path in MODULES if not is_in(module_name(path), "extras"))
+    names = [path.name for path in outside if "nonsuch.extras" in path.read_text("utf-8")]
+    assert names == ["registry.py"]
 
 
 INSIDES = {
@@ -295,41 +266,16 @@ def test_the_modules_are_really_found() -> None:
     assert {"nonsuch", "nonsuch.errors"} <= {module_name(path) for path in MODULES}
 
 
-def test_the_map_has_the_same_arrows() -> None:
+def test_the_map_has_the_same_layers() -> None:
     text = (PACKAGE.parents[1] / "ARCHITECTURE.md").read_text(encoding="utf-8")
-    drawn = re.findall(r"^(\w+) +─> (.+)$", text, re.MULTILINE)
-    arrows = {home: set(areas.split(", ")) for home, areas in drawn}
-    assert arrows == {home: MAY_IMPORT[home] for home in BELOW - {FACADE} if MAY_IMPORT[home]}
+    drawn = re.findall(r"^\d\. (\w+) {2,}(.+)$", text, re.MULTILINE)
+    assert [(layer, tuple(areas.split(", "))) for layer, areas in drawn] == [*LAYERS.items()]
 
 
 def test_importing_the_public_names_does_not_import_asyncio() -> None:
     # Only the awaited forms need it, and it would double the time that a short command takes.
     story = "import sys, nonsuch; sys.exit('asyncio' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", story], check=False).returncode == 0
-
-
-NOT_IN_A_TAB = {"multiprocessing", "sqlite3", "mmap", "resource"}
-"""Parts of the standard library that need processes or a disk."""
-
-
-def test_a_tab_imports_only_what_it_has() -> None:
-    """All networks and studies of `play/`, with all that they import, as far as they are run."""
-    story = """
-import sys
-before = set(sys.modules)
-from nonsuch.extras.play.manifest import menu
-menu()
-print(*sys.modules.keys() - before)
-"""
-    done = subprocess.run([sys.executable, "-c", story], capture_output=True, text=True, check=True)
-    loaded = set(done.stdout.split())
-    assert {"nonsuch.extras.bitcoin.fleets.simulated", "nonsuch.study.web.fleet"} <= loaded
-    assert [name for name in loaded if is_ours(name) and not is_shipped(name)] == []
-    foreign = {name.partition(".")[0] for name in loaded if not is_ours(name)}
-    assert not foreign & NOT_IN_A_TAB
-    # msgspec takes `typing_extensions` only if it is there. Python 3.15 does not list the other.
-    optional = {"typing_extensions", "_missing_stdlib_info"}
-    assert foreign - sys.stdlib_module_names - optional == {"msgspec"}
 
 
 # The checker is code too: it must find what it is there to find, however the import is spelt.
@@ -365,17 +311,17 @@ print(*sys.modules.keys() - before)
         ("nonsuch.extras.play.tab", "import nonsuch.networks.pool.pool", "through the registry"),
         ("nonsuch.fleets.liar", "import nonsuch.networks.pool.fleets", "through the registry"),
         ("nonsuch.scenarios.base", "from nonsuch.networks import pool", "through the registry"),
-        ("nonsuch.web.api", "import nonsuch.study.web.rows", "through the registry"),
-        (
-            "nonsuch.networks.race.node",
-            "import nonsuch.extras.class_lists.cells",
-            "not import the extras",
-        ),
+        ("nonsuch.web.api", "import nonsuch.study.web.rows", "not import the extras"),
+        ("nonsuch.networks.race.node", "import nonsuch.extras.class_lists", "outside extras/"),
         ("nonsuch.networks.peer.cli.peer", "import nonsuch.study.loading", "not import the extras"),
-        ("nonsuch.networks.race.cli.node", "from ..check import Node", "not import the extras"),
-        ("nonsuch.cli.commands.up", "from . import check", "not import the extras"),
-        ("nonsuch.faces.com402", "import nonsuch.extras.bitcoin", "not import the extras"),
+        ("nonsuch.networks.race.cli.node", "from nonsuch import checking", "not import the extras"),
+        ("nonsuch.cli.commands.up", "import nonsuch.extras.homework", "outside extras/"),
+        ("nonsuch.faces.com402", "import nonsuch.extras.bitcoin", "outside extras/"),
         ("nonsuch.networks.gossip.cli.gossip", "import nonsuch.study.theory", "the extras"),
+        ("nonsuch.study.table", "from nonsuch import extras", "outside extras/"),
+        ("nonsuch.networks.race.node", "import nonsuch.support.system.files", "not import system"),
+        ("nonsuch.extras.contest.judge", "import nonsuch.networks.pool", "networks never import"),
+        ("nonsuch.extras.bitcoin.block", "import asyncio", "a core leaves"),
         ("nonsuch.work.ranges", "from .target import Target", "nothing of ours"),
         (
             "nonsuch.protocols.frames",

@@ -21,14 +21,14 @@ HOUR = 3600.0
 
 OWN_WAITS = {
     "search/engines/dask.py": "it polls its workers, and waits a moment before it leaves",
-    "system/timers.py": "the timers themselves",
+    "support/system/timers.py": "the timers themselves",
     "checking/program.py": "the last output of a killed program",
-    "live/notifications.py": "the time of the next message",
+    "extras/bitcoin/notifications.py": "the time of the next message",
     "live/async_search.py": "the time between two reports",
     "live/sockets/outgoing.py": "the time between two attempts",
     "live/udp.py": "the time between two look-ups",
-    "networks/bitcoin/bitcoind/embedded.py": "the length of a long poll",
-    "networks/bitcoin/cli/notifications.py": "the time of the next message",
+    "extras/bitcoin/bitcoind/embedded.py": "the length of a long poll",
+    "extras/bitcoin/cli/notifications.py": "the time of the next message",
     "networks/pool/submitting/__init__.py": "the time between two reports",
     "networks/pool/submitting/session.py": "the wait after Ctrl-C",
     "networks/race/cli/ledger_owner.py": "the time between two looks at the ledger",

@@ -9,7 +9,6 @@ import sys
 import pytest
 
 from tests.manual.test_readme import ROOT, blocks
-from tests.test_layers import is_extra
 
 ARCHITECTURE = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
 PACKAGE = ROOT / "src" / "nonsuch"
@@ -27,24 +26,13 @@ def folders(tree: str) -> list[str]:
     return found
 
 
-SUBJECT, RUNNERS, EXTRAS = (
-    folders(block.text)
-    for block in blocks(ARCHITECTURE, "text")
-    if block.text.startswith("src/nonsuch/\n")
-)
-
-
 def test_the_map_shows_exactly_the_folders_that_exist() -> None:
-    mapped = {*SUBJECT, *RUNNERS, *EXTRAS}
-    there = {path.parent.relative_to(ROOT).as_posix() for path in PACKAGE.rglob("*.py")}
-    parts = re.compile(r".*/(networks/\w+|study)/(check|cli|fleets|scenarios|web)")  # In a table.
-    assert sorted(mapped) == sorted(f"{folder}/" for folder in there if not parts.fullmatch(folder))
-
-
-def test_the_map_has_the_extras_that_the_centre_must_not_import() -> None:
-    for folder in {*SUBJECT, *RUNNERS, *EXTRAS}:
-        name = folder.removeprefix("src/").strip("/").replace("/", ".")
-        assert is_extra(name) == (folder not in SUBJECT + RUNNERS), folder
+    """Each one at the top, and those in the three folders that only group others."""
+    trees = (block.text for block in blocks(ARCHITECTURE, "text"))
+    (mapped,) = (folders(tree) for tree in trees if tree.startswith("src/nonsuch/\n"))
+    there = {f"{path.parent.relative_to(ROOT).as_posix()}/" for path in PACKAGE.rglob("*.py")}
+    shown = re.compile(r"src/nonsuch/((networks|support|extras)/)?(\w+/)?")
+    assert sorted(mapped) == sorted(filter(shown.fullmatch, there))
 
 
 @pytest.mark.slow

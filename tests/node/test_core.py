@@ -7,11 +7,9 @@ import random
 from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
-from pkgutil import walk_packages
 
 import pytest
 
-import nonsuch.networks
 from nonsuch.core import REPLACED_MAX, BaseCore, Link, LinkLost, LinkReached, Server, Session
 from nonsuch.errors import RemoteError
 from nonsuch.node import (
@@ -32,7 +30,7 @@ from nonsuch.node import (
     Tick,
 )
 from nonsuch.sim.world import World
-from tests.test_layers import area_of
+from tests.test_layers import MODULE_NAMES, area_of
 
 ADDRESS = "10.0.0.1:5"
 
@@ -378,7 +376,7 @@ IGNORED = {
     },
     "gossip.miner.Miner": {"on_advanced"},
     "gossip.verification._VerifyingMiner": {"on_advanced"},
-    "peer.client.PeerClient": {"on_searched", "on_advanced"},
+    "peer.clients.client.PeerClient": {"on_searched", "on_advanced"},
     "peer.dialects.peer.DialectPeer": {"on_advanced"},
     "peer.peer.Peer": {"on_advanced"},
     "pool.client.Client": {"on_advanced"},
@@ -394,11 +392,11 @@ IGNORED = {
 
 
 def name_of(core):
-    return f"{core.__module__}.{core.__name__}".removeprefix("nonsuch.networks.")
+    return f"{core.__module__}.{core.__name__}".split(".", 2)[2]
 
 
 def shipped_cores():
-    names = (each.name for each in walk_packages(nonsuch.networks.__path__, "nonsuch.networks."))
+    names = sorted(MODULE_NAMES)
     if not find_spec("coincurve"):  # An extra, which has no wheel for Python 3.14.
         names = (name for name in names if not name.endswith(("stratum2.noise", "stratum2.wires")))
     modules = [import_module(name) for name in names if area_of(name) == "networks"]

@@ -8,13 +8,13 @@ from tests.test_layers import PACKAGE
 VAGUE = re.compile(r"^each$|(^|_)(places?|tells?|told)(_|$)")
 
 RELEASED = {
-    "checking/marking/archives.py": {"tell"},  # a method of Python's files
+    "extras/homework/marking/archives.py": {"tell"},  # a method of Python's files
     "cli/access.py": {"place"},
     "cli/commands/journal.py": {"place"},
     "core.py": {"tell_lost", "told"},
     "fleets/base.py": {"tell"},
-    "networks/bitcoin/stratum2/link.py": {"told"},
-    "networks/contest/scenarios/contest.py": {"told"},
+    "extras/bitcoin/stratum2/link.py": {"told"},
+    "extras/contest/scenarios/contest.py": {"told"},
     "networks/peer/server/discovery.py": {"told"},
     "registry.py": {"place"},
     "scenarios/base.py": {"told"},

@@ -76,9 +76,9 @@ def let_all_users(path, rights):
 class Windows:
     """Puts these rules between this process and Wine, for the files in `folder`.
 
-    A pause of `system/files.py` takes no real time. With `scans`, a virus scanner takes each new or
-    changed file just before it is needed, and holds it until the next pause. `meanwhile` is called
-    before each call of Windows, as another process may run then.
+    A pause of `support/system/files.py` takes no real time. With `scans`, a virus scanner takes
+    each new or changed file just before it is needed, and holds it until the next pause.
+    `meanwhile` is called before each call of Windows, as another process may run then.
     """
 
     def __init__(self, monkeypatch, folder):

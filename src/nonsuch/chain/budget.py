@@ -1,4 +1,4 @@
-"""The public name of the token buckets, which are in `basics/token_buckets.py`."""
+"""The public name of the token buckets, which are in `support/basics/token_buckets.py`."""
 
 from nonsuch.support.basics.token_buckets import Budget, ErrorBudget, Reports
 

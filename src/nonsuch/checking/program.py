@@ -1,8 +1,8 @@
 """The checked program: its processes, the end of its output, and its own clock.
 
 **Its clock** stands still while the program waits for a processor, and while the checker does. So a
-time limit means the same on a busy machine. `system/process_activity.py` finds its processes, and
-says whether they wait.
+time limit means the same on a busy machine. `support/system/process_activity.py` finds its
+processes, and says whether they wait.
 
 If the checker itself is killed, `main` ends these processes, which have the variable NONSUCH_CHECK;
 `sweeping_on_exit` starts it.

@@ -4,7 +4,7 @@ A daemon thread reads them, so that Ctrl-C need not wait for it: a `read` that w
 cannot be cancelled.
 
 Text with a byte-order mark is converted to UTF-8. A pipe may never end, so without a mark each line
-is decoded by itself, by the rules for all texts (`text/encodings.py`).
+is decoded by itself, by the rules for all texts (`support/text/encodings.py`).
 """
 
 from __future__ import annotations

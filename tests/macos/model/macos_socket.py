@@ -141,7 +141,7 @@ def silent_ports(kind):
 
 
 def common_reservations(kind):
-    """A network reserves a port at ::1 on a Mac, and by a name on Linux (`system/sockets.py`).
+    """A network reserves a port at ::1 on a Mac, and by a name on Linux (see `reserve_port`).
 
     Tests of both systems share this machine's ports, so the first reservation takes the name too.
     """

@@ -15,8 +15,8 @@ LEFT_OUT = frozenset(
 )
 """A tab has no module with such a part in its name: these need a terminal, sockets or processes."""
 
-SHIPPED_ANYWAY = frozenset(("nonsuch.search",))
-"""Except this one, which `import nonsuch` needs."""
+SHIPPED_ANYWAY = frozenset(("nonsuch.search", "nonsuch.extras.homework"))
+"""Except these, which `import nonsuch` and the registry need."""
 
 
 def is_shipped(module: str) -> bool:

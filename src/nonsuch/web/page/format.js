@@ -41,7 +41,7 @@ const SMALL = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
  * @param {number} value */
 export const difficulty = (value) => (value < 1 ? SMALL.format(value) : short(value));
 
-/** Hashes a second, as `text/formatting.py` writes them. @param {number | null | undefined} value */
+/** Hashes a second, as `support/text/formatting.py` writes them. @param {number | null | undefined} value */
 export function rate(value) {
   if (value == null) return "–";
   const text = short(value);
@@ -84,7 +84,7 @@ function digitOf(digit) {
 
 /**
  * A whole number as people type it: "1000000", "1,000,000", "1e6", "2**20", "0xff". NaN if it is not
- * one. These are the rules of `basics/numerals.py`; `tests/data/numbers.json` tests both.
+ * one. These are the rules of `support/basics/numerals.py`; `tests/data/numbers.json` tests both.
  * @param {string} typed
  */
 export function wholeOf(typed) {
