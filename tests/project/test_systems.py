@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.test_layers import MODULES, PACKAGE, module_name
+from tests.test_layers import MODULES, is_in, module_name
 
 FORBIDDEN = {
     "the name of the system": r"sys\.platform|os\.(name|uname)|platform\.system\(\) ==",
@@ -35,7 +35,7 @@ FORBIDDEN = {
 }
 """Names, calls of methods, and keywords; by what they are or what to use."""
 
-FREE = ("system", "samples")
+FREE = ("support.system", "samples")
 """The samples are programs for people to copy, and most do not import this package."""
 
 
@@ -67,7 +67,7 @@ def violations(source: str) -> list[str]:
 
 @pytest.mark.slow
 def test_what_differs_between_systems_is_in_one_package() -> None:
-    outside = (each for each in MODULES if each.relative_to(PACKAGE).parts[0] not in FREE)
+    outside = (each for each in MODULES if not is_in(module_name(each), *FREE))
     found = {module_name(each): violations(each.read_text(encoding="utf-8")) for each in outside}
     assert {module: lines for module, lines in found.items() if lines} == {}
 
