@@ -19,6 +19,7 @@ from nonsuch.protocols.frames import framed
 from nonsuch.support.system import sockets, timers
 from nonsuch.support.system.clock import Stopwatch
 from nonsuch.support.system.timers import TimeLimit
+from tests.helpers.needs import IPV6
 from tests.live.nodes import HOST, LONG_SECONDS, deaf_socket
 
 ACCEPTED = framed(messages.Verdict(True))
@@ -50,31 +51,64 @@ def answering(*parts, pause=0.0):
     return serving(handle)
 
 
-def found_at(monkeypatch, *addresses):
-    infos = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", address) for address in addresses]
-    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: infos)
+def found_at(monkeypatch, *addresses, seconds=0.0):
+    """The resolver needs `seconds` to find these addresses for "name"."""
+    resolve = socket.getaddrinfo
+
+    def answer(host, *more, **options):
+        if host != "name":
+            return resolve(host, *more, **options)
+        time.sleep(seconds)
+        return [resolve(*address, type=socket.SOCK_STREAM)[0] for address in addresses]
+
+    monkeypatch.setattr(socket, "getaddrinfo", answer)
+
+
+def connect(seconds=LONG_SECONDS):
+    return outgoing.connect_blocking(Address("name", 1, client_wire), seconds, TimeLimit())
 
 
 def test_a_name_is_reached_at_its_only_living_address(monkeypatch, caplog):
-    with answering(ACCEPTED) as port, deaf_socket() as deaf, sockets.held_port(HOST) as held:
-        found_at(monkeypatch, deaf.getsockname(), (HOST, held.getsockname()[1]), (HOST, port))
+    with answering(ACCEPTED) as port, sockets.held_port(HOST) as held:
+        found_at(monkeypatch, (HOST, held.getsockname()[1]), (HOST, port))
         assert PeerClient(f"name:{port}").transact("hello")
     assert not caplog.text
 
 
-def test_an_address_that_does_not_answer_is_tried_again(monkeypatch):
-    attempts, begin = [], outgoing.begin_connection
-    monkeypatch.setattr(outgoing, "RETRY_SECONDS", 0.01)
-    with answering() as port, deaf_socket() as deaf:
+@IPV6
+def test_ipv4_is_called_first_and_ipv6_too(monkeypatch):
+    with answering() as port, socket.create_server(("::1", 0), family=socket.AF_INET6) as other:
+        found_at(monkeypatch, other.getsockname()[:2], (HOST, port))
+        with connect() as raw:
+            assert raw.family == socket.AF_INET
+        with sockets.held_port(HOST) as held:
+            found_at(monkeypatch, other.getsockname()[:2], (HOST, held.getsockname()[1]))
+            with connect() as raw:
+                assert raw.family == socket.AF_INET6
 
-        def begin_at_deaf_twice(*info):
-            attempts.append(begin(*info[:3], deaf.getsockname() if len(attempts) < 2 else info[3]))
-            return attempts[-1]
 
-        monkeypatch.setattr(outgoing, "begin_connection", begin_at_deaf_twice)
-        address = Address(HOST, port, client_wire)
-        with outgoing.connect_blocking(address, LONG_SECONDS, TimeLimit()) as raw:
-            assert [attempt for attempt in attempts if attempt.fileno() >= 0] == [raw]
+def test_an_unusable_address_does_not_hide_a_refusal(monkeypatch):
+    """A link-local address without its zone is unusable on every machine."""
+    with sockets.held_port(HOST) as held:
+        found_at(monkeypatch, (HOST, held.getsockname()[1]), ("fe80::1", 1))
+        assert isinstance(connect(5.0), ConnectionRefusedError)
+
+
+@pytest.mark.slow
+def test_a_slow_lookup_does_not_use_up_the_time_of_a_call(monkeypatch):
+    with answering() as port:
+        found_at(monkeypatch, (HOST, port), seconds=1.5)
+        with connect(1.0) as raw:
+            assert raw.getpeername() == (HOST, port)
+
+
+def test_a_connection_that_comes_after_the_timeout_is_closed(monkeypatch):
+    with socket.create_server((HOST, 0)) as server:
+        server.settimeout(LONG_SECONDS)
+        found_at(monkeypatch, server.getsockname(), seconds=0.3)
+        failure_at("name", 0.01)
+        with server.accept()[0] as late:
+            assert late.recv(1) == b""
 
 
 def failure_at(address, timeout=1.0):
@@ -85,7 +119,6 @@ def failure_at(address, timeout=1.0):
 
 def test_the_error_says_why_no_connection_was_made(monkeypatch):
     monkeypatch.setattr(connections, "DIAL_SECONDS", 0.01)
-    monkeypatch.setattr(outgoing, "RETRY_SECONDS", 0.01)
     with deaf_socket() as deaf:
         assert "no firewall there blocks port" in failure_at(deaf.getsockname()[1])
     monkeypatch.undo()

@@ -13,12 +13,13 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequen
 from contextlib import asynccontextmanager
 
 import pytest
+from aiohappyeyeballs import AddrInfoType
 
 from nonsuch.errors import LocalError
 from nonsuch.live import tcp
 from nonsuch.live.driver import Node
 from nonsuch.live.sockets import connections, outgoing, service_calls
-from nonsuch.live.sockets.outgoing import Address, AddressInfo, connect_host
+from nonsuch.live.sockets.outgoing import Address, connect_host
 from nonsuch.live.tcp import Network
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.networks.pool.messages import Hello, Welcome
@@ -96,10 +97,12 @@ class Greeter:
 # Which address?
 
 
-def found_at(*addresses: tuple[str, int]) -> Callable[[str, int], Awaitable[Iterable[AddressInfo]]]:
+def found_at(
+    *addresses: tuple[str, int],
+) -> Callable[[str, int], Awaitable[Iterable[AddrInfoType]]]:
     """What a resolver finds."""
 
-    async def resolve(_host: str, _port: int) -> Sequence[AddressInfo]:
+    async def resolve(_host: str, _port: int) -> Sequence[AddrInfoType]:
         return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", each) for each in addresses]
 
     return resolve
@@ -113,7 +116,7 @@ async def deaf_address() -> AsyncIterator[tuple[str, int]]:
 
 async def test_a_dead_address_costs_a_moment_and_not_the_call() -> None:
     async with serving(saying(b"")) as port, deaf_address() as deaf:
-        with await connect_host("name", port, found_at(deaf, (HOST, port))) as raw:
+        with await connect_host("name", port, found_at(deaf, (HOST, port)), LONG_SECONDS) as raw:
             assert raw.getpeername() == (HOST, port)
 
 
@@ -122,38 +125,59 @@ async def test_an_address_that_refuses_is_followed_by_the_next_at_once() -> None
         with sockets.held_port(HOST) as held:
             closed = HOST, held.getsockname()[1]
             resolve = found_at(closed, (HOST, port))
-            with await connect_host("name", port, resolve) as raw:
+            with await connect_host("name", port, resolve, LONG_SECONDS) as raw:
                 assert raw.getpeername() == (HOST, port)
             with pytest.raises(ConnectionRefusedError):
-                await connect_host("name", port, found_at(closed))
+                await connect_host("name", port, found_at(closed), LONG_SECONDS)
 
 
-async def test_an_address_that_does_not_answer_is_tried_again_until_it_does(
+@pytest.mark.parametrize("order", [1, -1], ids=["last", "first"])
+async def test_an_unusable_address_does_not_hide_a_refusal(order: int) -> None:
+    """A link-local address without its zone is unusable on every machine."""
+    with sockets.held_port(HOST) as held:
+        port = held.getsockname()[1]
+        infos = [
+            (socket.AF_INET, socket.SOCK_STREAM, 0, "", (HOST, port)),
+            (socket.AF_INET6, socket.SOCK_STREAM, 0, "", ("fe80::1", port, 0, 0)),
+        ]
+        with pytest.raises(ConnectionRefusedError):
+            await outgoing.connect_to(infos[::order], 5.0)
+
+
+async def test_a_silent_address_does_not_hide_a_refusal(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def connect(_raw: socket.socket, address: tuple[str, int]) -> None:
+        if address[1] == 1:
+            raise ConnectionRefusedError
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(asyncio.get_running_loop(), "sock_connect", connect)
+    with pytest.raises(ConnectionRefusedError):
+        await connect_host("name", 1, found_at((HOST, 1), (HOST, 2)), 0.5)
+
+
+async def test_a_slow_lookup_does_not_use_up_the_time_of_a_call(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """The system itself would repeat its packets after ever longer pauses."""
-    monkeypatch.setattr(outgoing, "RETRY_SECONDS", 0.05)
-    before = len(asyncio.all_tasks())
-    with deaf_socket() as deaf:
-        deaf.setblocking(False)
-        call = asyncio.create_task(connect_host("name", 1, found_at(deaf.getsockname())))
-        async with asyncio.timeout(LONG_SECONDS / 2):
-            while len(asyncio.all_tasks()) < before + 4:  # noqa: ASYNC110  # and three attempts
-                await asyncio.sleep(0.01)
-        assert not call.done()
-        deaf.listen()
-        with contextlib.suppress(BlockingIOError):
-            while True:
-                deaf.accept()[0].close()
-        async with asyncio.timeout(LONG_SECONDS / 2):
-            (await call).close()
+    monkeypatch.setattr(service_calls, "DIAL_SECONDS", 0.01)
+
+    async def resolve(_host: str, _port: int) -> Sequence[AddrInfoType]:
+        await asyncio.sleep(0.2)
+        raise socket.gaierror(socket.EAI_AGAIN, "the name server is silent")
+
+    gone: asyncio.Queue[Iterable[Event]] = asyncio.Queue()
+    book = {"it": Address("pool.example", 7270, pool_wire)}
+    network = Network(gone.put_nowait, book, fail=pytest.fail, resolve=resolve)
+    network.dial("it")
+    (event,) = await gone.get()
+    assert "the name server is silent; type the machine's address" in event.why
+    await network.close(1.0)
 
 
 async def test_a_call_that_is_given_up_leaves_no_attempt_behind() -> None:
     async with deaf_address() as deaf:
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0.05):
-                await connect_host("name", 1, found_at(deaf, deaf))
+                await connect_host("name", 1, found_at(deaf, deaf), LONG_SECONDS)
         assert asyncio.all_tasks() == {asyncio.current_task()}
 
 
@@ -230,7 +254,7 @@ async def test_a_server_that_never_ends_its_handshake_has_no_firewall(
 async def test_every_error_of_the_system_comes_with_what_to_check(
     error: OSError, advice: str
 ) -> None:
-    async def resolve(_host: str, _port: int) -> Sequence[AddressInfo]:
+    async def resolve(_host: str, _port: int) -> Sequence[AddrInfoType]:
         raise error
 
     gone: asyncio.Future[Disconnected] = asyncio.get_running_loop().create_future()

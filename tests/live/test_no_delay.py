@@ -44,7 +44,7 @@ def _names_without_protocol(monkeypatch):
 def options_at(port):
     """TCP_NODELAY at each end that this process has of the connections to a port."""
     found = []
-    for raw in [one for one in gc.get_objects() if type(one) is socket.socket]:
+    for raw in [one for one in gc.get_objects() if issubclass(type(one), socket.socket)]:
         with suppress(OSError):  # It is closed, or not connected.
             ends = raw.getsockname()[1:2], raw.getpeername()[1:2]
             if raw.type == socket.SOCK_STREAM and (port,) in ends:
@@ -76,7 +76,7 @@ async def test_both_ends_between_two_nodes_send_at_once(host, has_tls):
 async def test_a_call_to_a_resolved_name_sends_at_once():
     with socket.create_server((HOST, 0)) as server:
         port = server.getsockname()[1]
-        with await connect_to(socket.getaddrinfo(HOST, port, type=socket.SOCK_STREAM)[0]):
+        with await connect_to(socket.getaddrinfo(HOST, port, type=socket.SOCK_STREAM), 60):
             assert options_at(port) == [True]
 
 

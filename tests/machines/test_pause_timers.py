@@ -25,7 +25,7 @@ OWN_WAITS = {
     "checking/program.py": "the last output of a killed program",
     "extras/bitcoin/notifications.py": "the time of the next message",
     "live/async_search.py": "the time between two reports",
-    "live/sockets/outgoing.py": "the time between two attempts",
+    "live/sockets/outgoing.py": "the probe of a silent server, which blames no one",
     "live/udp.py": "the time between two look-ups",
     "extras/bitcoin/bitcoind/embedded.py": "the length of a long poll",
     "extras/bitcoin/cli/notifications.py": "the time of the next message",

@@ -255,7 +255,7 @@ def ask():
 
 threads = [threading.Thread(target=ask) for _ in range(100)]
 [*map(start, threads), *map(threading.Thread.join, threads)]
-print(len(counts), max(counts) <= 4, *started)
+print(len(counts), max(counts) <= 4, *(name for name in started if name != "nonsuch-call"))
 """
 
 

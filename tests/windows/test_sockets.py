@@ -140,16 +140,14 @@ async def test_a_call_to_all_addresses_reaches_this_machine(monkeypatch):
     model.no_calls_to_zeros(monkeypatch)
     with socket.create_server((HOST, 0)) as server:
         port = server.getsockname()[1]
-        with await outgoing.connect_host("0.0.0.0", port, outgoing.resolve_tcp) as raw:
+        with await outgoing.connect_host("0.0.0.0", port, outgoing.resolve_tcp, 20) as raw:
             assert raw.getpeername() == (HOST, port)
 
 
 async def test_a_slow_refusal_is_told_as_a_refusal(monkeypatch):
-    monkeypatch.setattr(outgoing, "RETRY_SECONDS", 0.05)
-    monkeypatch.setattr(outgoing, "ATTEMPTS_MAX", 10**6)  # A call ends before this limit.
     model.slow_refusals(monkeypatch, 0.05)
     with pytest.raises(ConnectionRefusedError):
-        await asyncio.wait_for(outgoing.connect_host(HOST, 1, outgoing.resolve_tcp), 20)
+        await outgoing.connect_host(HOST, 1, outgoing.resolve_tcp, 20)
 
 
 @WINDOWS

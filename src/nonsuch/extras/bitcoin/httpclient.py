@@ -1,7 +1,7 @@
 """Posts JSON to the HTTP servers of others: Bitcoin nodes and chat services.
 
-Each request has a connection of its own, which ends with the answer. The time is limited by the
-callers, because they report what took too long.
+httpcore2 speaks HTTP on a connection of ours, which ends with the answer. It follows no redirect,
+takes no proxy from the environment, and unpacks nothing.
 
 Requests have a password or a token, and a person may have typed http:// for https://. So the first
 request to another machine without TLS is a probe without them, and so is the first after a failure.
@@ -13,19 +13,20 @@ import asyncio
 import re
 import ssl
 import string
-from collections.abc import Callable
+from contextlib import aclosing
 from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import quote
 
-import h11
+import httpcore2
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.live.sockets.outgoing import connect_host, resolve_tcp
-from nonsuch.support.text.addresses import HostPort, Url, is_loopback
+from nonsuch.support.system import timers
+from nonsuch.support.text.addresses import Url, is_loopback
 
-READ_BYTES = 2**18
 WRITE_BYTES = 2**16
+"""A server that takes this much of a request is not silent."""
 
 _IN_TARGET = "".join(sorted(set(string.punctuation) - set('"<>\\^`{|}')))
 """Characters that stand in a URL as they are (RFC 3986); `%` is already part of an escape."""
@@ -36,8 +37,6 @@ USUAL_PORTS = {"https": 443, "http": 80}
 _WANTS_TLS = re.compile(rb"\b(HTTPS|SSL|TLS)\b")
 """In the plain answers of nginx, Apache and Go's servers on a port with TLS."""
 
-Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
-
 
 class HttpReply(NamedTuple):
     """The answer of a server. The names of its headers are in lower case."""
@@ -47,110 +46,104 @@ class HttpReply(NamedTuple):
     body: bytes
 
 
-class HttpClient:
-    """Posts to one URL, whose scheme is `http` or `https`."""
+class Stream(httpcore2.AsyncNetworkStream):
+    """A connection whose server may be silent for `seconds`. httpcore2 would count our pauses."""
 
-    def __init__(self, url: Url) -> None:
-        self._address = url.address
-        self._has_default_port = url.address.port == USUAL_PORTS[url.scheme]
+    def __init__(
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, seconds: float
+    ) -> None:
+        self._reader, self._writer, self._seconds = reader, writer, seconds
+        self.beginning, self.has_ended = b"", False
+
+    async def read(self, max_bytes: int, timeout: float | None = None) -> bytes:  # noqa: ASYNC109
+        """The next bytes of the answer."""
+        async with timers.timeout(self._seconds):
+            data = await self._reader.read(max_bytes)
+        self.beginning, self.has_ended = self.beginning or data[:1], not data
+        return data
+
+    async def write(self, buffer: bytes, timeout: float | None = None) -> None:  # noqa: ASYNC109
+        """Send a part of the request."""
+        for start in range(0, len(buffer), WRITE_BYTES):
+            self._writer.write(buffer[start : start + WRITE_BYTES])
+            async with timers.timeout(self._seconds):
+                await self._writer.drain()
+
+    async def aclose(self) -> None:
+        """A server that hangs would delay an orderly end."""
+        self._writer.transport.abort()
+
+
+class HttpClient:
+    """Posts to one URL, whose scheme is `http` or `https`.
+
+    A body of more than `bytes_max` bytes is cut, but it stays longer than that.
+    """
+
+    def __init__(
+        self, url: Url, *, connect_seconds: float, silent_seconds: float, bytes_max: int
+    ) -> None:
+        self._url, self._bytes_max = url, bytes_max
+        self._connect_seconds, self._silent_seconds = connect_seconds, silent_seconds
         self._target = quote((url.path or "/") + url.query.partition("#")[0], safe=_IN_TARGET)
         self._tls = ssl.create_default_context() if url.scheme == "https" else None
         self._is_exposed = self._tls is None and not is_loopback(url.address.host)
         self._needs_probe = self._is_exposed
 
-    @property
-    def host(self) -> str:
-        """The value of the header `Host`."""
-        name = self._address.host.encode("idna").decode()
-        address = str(HostPort(name, self._address.port))
-        return address.rpartition(":")[0] if self._has_default_port else address
-
-    async def connect(self) -> Streams:
+    async def connect(self) -> Stream:
         """A connection for one request. Raises `OSError`; for a wrong certificate, `SSLError`."""
+        host, port = self._url.address
         try:
-            raw = await connect_host(*self._address, resolve_tcp)
+            raw = await connect_host(host, port, resolve_tcp, self._connect_seconds)
         except BaseException:
             self._needs_probe = self._is_exposed  # The server may come back with TLS.
             raise
-        name = None if self._tls is None else self._address.host
-        return await asyncio.open_connection(sock=raw, ssl=self._tls, server_hostname=name)
+        name = None if self._tls is None else host
+        async with timers.timeout(self._connect_seconds):
+            streams = await asyncio.open_connection(sock=raw, ssl=self._tls, server_hostname=name)
+        return Stream(*streams, self._silent_seconds)
 
-    async def post(
-        self,
-        streams: Streams,
-        body: bytes,
-        headers: dict[str, str],
-        *,
-        bytes_max: int,
-        on_bytes: Callable[[], None] = lambda: None,
-    ) -> HttpReply:
+    async def post(self, stream: Stream, body: bytes, headers: dict[str, str]) -> HttpReply:
         """Send a request, and close the connection after the answer.
 
-        A body of more than `bytes_max` bytes is cut, but it stays longer than that.
-        `on_bytes` is called whenever a part of the request has left, or one of the answer has come.
-        Raises `OSError` if the server hangs up, and `RemoteProtocolError` if it sends no HTTP.
+        Raises `OSError` if the server hangs up or is silent, and `RemoteProtocolError` if it sends
+        no HTTP.
         """
-        common = [("Host", self.host), ("Connection", "close")]
         if self._needs_probe:
-            probe = h11.Request(method="GET", target="/", headers=common)
-            reply = await _send_request(streams, probe, b"", READ_BYTES, on_bytes)
+            reply = await self._request(stream, "GET", "/", None, {})
             if reply.status == HTTPStatus.BAD_REQUEST and _WANTS_TLS.search(reply.body):
                 return reply
             self._needs_probe = False
-            streams = await self.connect()
-        content = [("Content-Type", "application/json"), ("Content-Length", str(len(body)))]
-        fields = [*common, *content, *headers.items()]
-        request = h11.Request(method="POST", target=self._target, headers=fields)
+            stream = await self.connect()
+        headers = {"Content-Type": "application/json", **headers}
         try:
-            return await _send_request(streams, request, body, bytes_max, on_bytes)
+            return await self._request(stream, "POST", self._target, body, headers)
         except BaseException:
             self._needs_probe = self._is_exposed
             raise
 
-
-async def _send_request(
-    streams: Streams,
-    request: h11.Request,
-    body: bytes,
-    bytes_max: int,
-    on_bytes: Callable[[], None],
-) -> HttpReply:
-    reader, writer = streams
-    http = h11.Connection(h11.CLIENT)
-    try:
-        events = request, h11.Data(data=body), h11.EndOfMessage()
-        data = b"".join(http.send(event) or b"" for event in events)
-        for start in range(0, len(data), WRITE_BYTES):
-            writer.write(data[start : start + WRITE_BYTES])
-            await writer.drain()
-            on_bytes()
-        return await _read_reply(http, reader, bytes_max, on_bytes)
-    finally:
-        writer.transport.abort()  # A server that hangs would delay an orderly end.
-
-
-async def _read_reply(
-    http: h11.Connection, reader: asyncio.StreamReader, bytes_max: int, on_bytes: Callable[[], None]
-) -> HttpReply:
-    status, headers, body = 0, dict[str, str](), bytearray()
-    has_bytes = has_ended = False
-    try:
-        while True:
-            match http.next_event():
-                case h11.Response(status_code=status, headers=fields):
-                    headers = {name.decode(): value.decode("latin-1") for name, value in fields}
-                case h11.Data(data=data) if len(body) <= bytes_max:
-                    body += data
-                case h11.Data() | h11.EndOfMessage():
-                    return HttpReply(status, headers, bytes(body))
-                case h11.NEED_DATA:
-                    data = await reader.read(READ_BYTES)
-                    on_bytes()
-                    has_bytes, has_ended = has_bytes or bool(data), not data
-                    http.receive_data(data)
-                case _:
-                    pass
-    except h11.RemoteProtocolError as error:
-        if has_ended and (status or not has_bytes):
-            raise ConnectionError("incomplete answer" if status else "no answer") from None
-        raise RemoteProtocolError(str(error)) from None
+    async def _request(
+        self, stream: Stream, method: str, target: str, body: bytes | None, headers: dict[str, str]
+    ) -> HttpReply:
+        host, port = self._url.address
+        url = httpcore2.URL(
+            scheme=self._url.scheme, host=host.encode("idna"), port=port, target=target
+        )
+        fields, content = [("Connection", "close"), *headers.items()], bytearray()
+        try:
+            async with (
+                httpcore2.AsyncHTTP11Connection(url.origin, stream) as http,
+                http.stream(method, url, headers=fields, content=body) as reply,
+                aclosing(reply.aiter_stream()) as parts,
+            ):
+                async for part in parts:
+                    content += part
+                    if len(content) > self._bytes_max:
+                        break
+        except httpcore2.RemoteProtocolError as error:
+            if stream.has_ended and stream.beginning in (b"", b"H"):  # as in HTTP/1.1
+                why = "incomplete answer" if stream.beginning else "no answer"
+                raise ConnectionError(why) from None
+            raise RemoteProtocolError(str(error)) from None
+        named = {name.decode().lower(): value.decode("latin-1") for name, value in reply.headers}
+        return HttpReply(reply.status, named, bytes(content))

@@ -46,7 +46,12 @@ class WebReceiver:
             "--notify needs a URL such as https://ntfy.sh/TOPIC; write an @ in it as %40",
         )
         self.name = parts.address.host
-        self._client = HttpClient(parts)
+        self._client = HttpClient(
+            parts,
+            connect_seconds=ANSWER_SECONDS,
+            silent_seconds=ANSWER_SECONDS,
+            bytes_max=ANSWER_BYTES_MAX,
+        )
         # Discord blocks programs that do not name themselves in this form.
         self._headers = {"User-Agent": f"DiscordBot ({agent.replace('/', ', ')})"}
         if parts.login:
@@ -57,11 +62,9 @@ class WebReceiver:
         """Post one text."""
         body = msgspec.json.encode({"text": text, "content": text, "message": text})
         try:
+            stream = await self._client.connect()
             async with timeout(ANSWER_SECONDS):
-                streams = await self._client.connect()
-                reply = await self._client.post(
-                    streams, body, self._headers, bytes_max=ANSWER_BYTES_MAX
-                )
+                reply = await self._client.post(stream, body, self._headers)
         except ssl.SSLCertVerificationError as error:
             return SendOutcome(f"its certificate is not trusted here ({error.verify_message})")
         except TimeoutError:

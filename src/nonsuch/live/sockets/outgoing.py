@@ -1,56 +1,50 @@
 """Outgoing connections: an address, its protocol, and the choice among a host's IP addresses.
 
-All IP addresses of a name are tried in parallel, each a quarter of a second after the one before,
-and the first that answers is used (RFC 8305, "happy eyeballs"). So an address that does not answer
-costs a quarter of a second. asyncio's loop can do that and uvloop cannot; therefore the sockets are
-connected here, and either loop gets the connected one.
+A node calls the IP addresses of a name in parallel, and uses the first that answers (RFC 8305,
+"happy eyeballs"). uvloop cannot do that, so either loop gets a socket that is connected already.
 
-If no address answers, all are tried again every second. The system itself would repeat the packets
-that were lost after ever longer pauses, and find a cable that is back only seconds later.
+The time limit of a call begins after the lookup of the name. The system's resolver has limits of
+its own, and needs 5 s for each name server that is silent.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 import socket
 import ssl
+import sys
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from ipaddress import IPv4Address
-from itertools import cycle, zip_longest
 from pathlib import Path
-from selectors import EVENT_WRITE
-from time import monotonic
+
+from aiohappyeyeballs import AddrInfoType, start_connection
 
 from nonsuch.errors import LocalError
 from nonsuch.live.sockets.pinning import FingerprintCheck, WrongFingerprint
 from nonsuch.node import Wire
 from nonsuch.protocols.service_detection import HTTP_PROBE, Service, service_of
 from nonsuch.search.engines.background_loop import call_in_thread, start_call
+from nonsuch.support.subprocesses.executor import settle
+from nonsuch.support.system.forks import keep_socket_from_forks
 from nonsuch.support.system.interruptible_waits import Latch
-from nonsuch.support.system.sockets import NO_DELAY, begin_connection, connect_error, ready_sockets
-from nonsuch.support.system.timers import TimeLimit
+from nonsuch.support.system.sockets import NO_DELAY
+from nonsuch.support.system.timers import TimeLimit, timeout
 from nonsuch.support.text.addresses import PORT_MAX, HostPort, is_number, own_host
 
 ATTEMPT_SECONDS = 0.25
 """How long one address may take before the next one is tried as well: RFC 8305, section 5."""
 
-RETRY_SECONDS = 1.0
-"""How long all addresses may be silent before they are tried again."""
-
-ATTEMPTS_MAX = 32
-"""Attempts for one connection. Connecting times out after ten seconds
-(`connections.DIAL_SECONDS`)."""
-
 ANSWER_BYTES = 2**16
 """How much to read of a server's answer to `service_detection.HTTP_PROBE`, or to a probe."""
 
-AddressInfo = tuple[int, int, int, str, tuple[str | int, ...] | tuple[int, bytes]]
-"""One result of `getaddrinfo`: family, type, protocol, name, address."""
+_NUMERIC = socket.NI_NUMERICHOST | socket.NI_NUMERICSERV
 
-Resolve = Callable[[str, int], Awaitable[Iterable[AddressInfo]]]
+Resolve = Callable[[str, int], Awaitable[Iterable[AddrInfoType]]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +107,7 @@ def validate_port(port: int) -> int:
 # One of a name's addresses.
 
 
-async def resolve_tcp(host: str, port: int) -> Iterable[AddressInfo]:
+async def resolve_tcp(host: str, port: int) -> Iterable[AddrInfoType]:
     """All addresses of a host, as the system orders them. Raises `OSError` if it has no address."""
     if is_number(host):
         raise OSError(f"{host} is a number, not a host")
@@ -123,7 +117,7 @@ async def resolve_tcp(host: str, port: int) -> Iterable[AddressInfo]:
         raise OSError(str(error)) from None
 
 
-def _without_lookup(host: str, port: int) -> list[AddressInfo]:
+def _without_lookup(host: str, port: int) -> list[AddrInfoType]:
     """Empty for a name. On a busy machine, a thread takes longer than a short request."""
     with suppress(ValueError):
         IPv4Address(host)
@@ -131,122 +125,91 @@ def _without_lookup(host: str, port: int) -> list[AddressInfo]:
     return []
 
 
-def _look_up(host: str, port: int) -> Sequence[AddressInfo]:
+def _look_up(host: str, port: int) -> list[AddrInfoType]:
     try:
-        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        return [*socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)]
     except UnicodeError as error:  # Two dots stand in a row.
         raise OSError(str(error)) from None
 
 
-async def connect_host(host: str, port: int, resolve: Resolve) -> socket.socket:
-    """A connection to the first address that answers. Raises the last `OSError` if none does."""
+async def connect_host(host: str, port: int, resolve: Resolve, seconds: float) -> socket.socket:
+    """A connection to a host, within `seconds` after its lookup. Raises `OSError`."""
     # Linux takes a call to 0.0.0.0 for one to this machine, and Windows refuses it.
-    infos = _interleave_families(list(await resolve(own_host(host), validate_port(port))))
-    waiting = list(infos)
-    attempts: list[asyncio.Task[socket.socket]] = []
-    error: BaseException = OSError(f"{host} has no address")
-    refusals = 0
-    try:
-        while waiting or attempts:
-            if waiting:
-                attempts.append(asyncio.create_task(connect_to(waiting.pop(0))))
-            patience = ATTEMPT_SECONDS if waiting else RETRY_SECONDS
-            done, _ = await asyncio.wait(
-                attempts, timeout=patience, return_when=asyncio.FIRST_COMPLETED
-            )
-            if not done and not waiting and len(attempts) + len(infos) <= ATTEMPTS_MAX:
-                waiting = list(infos)
-            for attempt in [task for task in attempts if task.done()]:
-                attempts.remove(attempt)
-                if (failed := attempt.exception()) is None:
-                    return attempt.result()
-                error = failed
-                refusals += isinstance(failed, ConnectionRefusedError)
-            if refusals >= len(infos):  # Windows needs 2 s for a refusal; more attempts wait then.
-                break
-        raise error
-    finally:
-        await _cancel_attempts(attempts)
+    return await connect_to(list(await resolve(own_host(host), validate_port(port))), seconds)
 
 
-def _interleave_families(infos: Sequence[AddressInfo]) -> list[AddressInfo]:
-    """IPv6 and IPv4 in turn, beginning with the system's first choice: RFC 8305, section 4."""
-    preferred = [info for info in infos if info[0] == infos[0][0]]
-    others = [info for info in infos if info[0] != infos[0][0]]
-    return [info for pair in zip_longest(preferred, others) for info in pair if info is not None]
+class _Attempt(socket.socket):
+    """Keeps the error that has closed it: aiohappyeyeballs joins different errors into one text."""
+
+    error: BaseException | None = None
+
+    def close(self) -> None:
+        self.error = self.error or sys.exception()
+        super().close()
 
 
-async def connect_to(info: AddressInfo) -> socket.socket:
-    """A connection to this one address."""
-    family, kind, protocol, _name, address = info
-    raw = socket.socket(family, kind, protocol)
-    try:
-        raw.setblocking(False)
+async def connect_to(infos: Sequence[AddrInfoType], seconds: float) -> socket.socket:
+    """A connection to the first address that answers within `seconds`. Raises `OSError`."""
+    attempts: list[_Attempt] = []
+
+    def new_socket(info: AddrInfoType) -> socket.socket:
+        attempts.append(raw := _Attempt(*info[:3]))
         raw.setsockopt(*NO_DELAY)
-        await asyncio.get_running_loop().sock_connect(raw, address)
-    except BaseException:
-        raw.close()
-        raise
-    return raw
+        return raw
+
+    try:
+        async with timeout(seconds):
+            return await start_connection(
+                infos, happy_eyeballs_delay=ATTEMPT_SECONDS, socket_factory=new_socket
+            )
+    except OSError as error:
+        errors = [raw.error for raw in attempts if isinstance(raw.error, OSError)]
+        raise _clearest([*errors, error]) from None
 
 
-async def _cancel_attempts(attempts: Sequence[asyncio.Task[socket.socket]]) -> None:
-    """End the attempts that are no longer needed, and close what they have opened."""
-    for attempt in attempts:
-        attempt.cancel()
-    for ended in await asyncio.gather(*attempts, return_exceptions=True):
-        if isinstance(ended, socket.socket):
-            ended.close()
+def _clearest(errors: Sequence[OSError]) -> OSError:
+    """A refusal shows that the machine is there, and silence that a route to it is there."""
+    return max(errors, key=lambda e: (isinstance(e, ConnectionError), isinstance(e, TimeoutError)))
 
 
 # The same without an event loop: under gevent, a client cannot have one.
 
 
 def connect_blocking(address: Address, seconds: float, limit: TimeLimit) -> socket.socket | OSError:
-    """Like `connect_host`, within `seconds`. Its error is returned, since `limit` may raise one."""
-    host, until = own_host(address.host), monotonic() + seconds
-    infos: Sequence[AddressInfo] = _without_lookup(host, address.port)
-    if not infos:
-        try:  # Neither a time limit nor Ctrl-C could end a lookup in this thread.
-            lookup = start_call(partial(_look_up, host, address.port))
-        except LocalError as refusal:
-            return OSError(str(refusal))
-        if not limit.wait(Latch(lookup).wait, seconds):
-            return TimeoutError()
-        if isinstance(error := lookup.exception(), OSError):
-            return error
-        infos = _interleave_families(lookup.result())
-    return _first_connection(infos, until, limit)
-
-
-def _first_connection(
-    infos: Sequence[AddressInfo], until: float, limit: TimeLimit
-) -> socket.socket | OSError:
-    attempts: dict[socket.socket, AddressInfo] = {}
-    errors: dict[AddressInfo, OSError] = {}
+    """A connection, with `seconds` for each address. It returns errors: `limit` may raise one."""
+    connect = partial(_connect_in_turn, own_host(address.host), address.port, seconds)
+    try:  # Neither a time limit nor Ctrl-C could end the call in this thread.
+        call = start_call(connect)
+    except LocalError:  # No thread is left.
+        settle(call := Future[socket.socket](), connect)
     try:
-        for info in cycle(infos):
-            try:
-                if info not in errors:
-                    attempts[begin_connection(*info[:3], info[4])] = info
-            except OSError as error:
-                errors[info] = error
-            patience = RETRY_SECONDS if info is infos[-1] else ATTEMPT_SECONDS
-            wait = partial(ready_sockets, [*attempts], EVENT_WRITE)
-            for raw in limit.wait(wait, patience if attempts else 0.0):
-                tried = attempts.pop(raw)
-                if (failed := connect_error(raw)) is None:
-                    return raw
-                errors[tried] = failed
-                raw.close()
-            if len(errors) == len({*infos}):
-                return [*errors.values()][-1]
-            if monotonic() >= until:
-                break
-        return TimeoutError()
-    finally:
-        for raw in attempts:
-            raw.close()
+        limit.wait(Latch(call).wait, math.inf)
+    except BaseException:
+        call.add_done_callback(_close_late_connection)
+        raise
+    return error if isinstance(error := call.exception(), OSError) else call.result()
+
+
+def _connect_in_turn(host: str, port: int, seconds: float) -> socket.socket:
+    """IPv4 comes first: nodes listen there by default, and Windows needs 2 s for a refusal."""
+    errors = []
+    for *_, found in sorted(_look_up(host, port), key=lambda info: info[0] != socket.AF_INET):
+        numeric, _ = socket.getnameinfo(found, _NUMERIC)  # It has the zone of an IPv6 address.
+        try:
+            raw = socket.create_connection((numeric, found[1]), seconds)
+        except OSError as error:
+            errors.append(error)
+        else:
+            keep_socket_from_forks(raw)
+            raw.setblocking(False)
+            raw.setsockopt(*NO_DELAY)
+            return raw
+    raise _clearest(errors)
+
+
+def _close_late_connection(call: Future[socket.socket]) -> None:
+    if call.exception() is None:
+        call.result().close()
 
 
 # What does a server say that waits for another protocol?
@@ -258,13 +221,13 @@ async def probe_http(address: Address, seconds: float, resolve: Resolve) -> byte
     transport: asyncio.Transport | None = None
     try:
         async with asyncio.timeout(seconds):
-            raw = await connect_host(address.host, address.port, resolve)
+            raw = await connect_host(address.host, address.port, resolve, seconds)
             transport = await transport_of(
                 raw, address, lambda: asyncio.StreamReaderProtocol(reader)
             )
             transport.write(HTTP_PROBE)
             return await reader.read(ANSWER_BYTES)
-    except (OSError, TimeoutError):
+    except OSError:
         return b""
     finally:
         if transport is not None:

@@ -145,8 +145,7 @@ class Dialer:
         typed = address
         silence = describe_unreachable(TimeoutError(), address)
         try:
-            async with timeout(DIAL_SECONDS):
-                raw = await connect_host(address.host, address.port, self._resolve)
+            raw = await connect_host(address.host, address.port, self._resolve, DIAL_SECONDS)
             address = _as_owner(address, raw)  # Only now: the pool may have started later.
             if needs_probe(address):
                 silence = service_detection.unanswered_probe(str(address), "it is silent")

@@ -11,6 +11,7 @@ import socket
 from contextlib import ExitStack, suppress
 
 from nonsuch.errors import RemoteProtocolError
+from nonsuch.live.sockets.connections import DIAL_SECONDS
 from nonsuch.live.sockets.outgoing import ANSWER_BYTES, Address, connect_to
 from nonsuch.node import Wire
 from nonsuch.protocols.frames import framed
@@ -48,7 +49,8 @@ async def confirm_plaintext(raw: socket.socket, wire: Wire) -> socket.socket:
         if await _send_probe(raw, wire) == [Plaintext()]:
             closing.pop_all()
             return raw
-    return await connect_to(server)  # Another address of the host's name may be another server.
+    # Another address of the host's name may be another server.
+    return await connect_to([server], DIAL_SECONDS)
 
 
 async def _send_probe(raw: socket.socket, wire: Wire) -> list[object]:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from collections.abc import Iterable
 
 from nonsuch.errors import LocalError
 from nonsuch.live.run import answered_in_time
+from nonsuch.live.sockets.connections import DIAL_SECONDS
 from nonsuch.live.sockets.outgoing import connect_host, resolve_tcp
 from nonsuch.live.tcp import reason_of
 from nonsuch.protocols.service_detection import RACE_NODE, detect_service, wrong_service
@@ -22,8 +24,9 @@ async def send_text(text: str, nodes: Iterable[HostPort]) -> list[str | LocalErr
 
 async def _reply_or_error(text: str, node: HostPort) -> str | LocalError:
     try:
+        raw = await connect_host(*node, resolve_tcp, DIAL_SECONDS)
         async with answered_in_time():
-            reply = await _send_and_receive(text.encode(errors="replace"), node)
+            reply = await _send_and_receive(text.encode(errors="replace"), raw)
     except (OSError, LocalError) as error:
         return LocalError(f"no node answers at {node} ({reason_of(error)})")
     if (service := detect_service(reply)) not in (None, RACE_NODE):
@@ -31,9 +34,9 @@ async def _reply_or_error(text: str, node: HostPort) -> str | LocalError:
     return reply.decode(errors="replace")
 
 
-async def _send_and_receive(data: bytes, node: HostPort) -> bytes:
+async def _send_and_receive(data: bytes, raw: socket.socket) -> bytes:
     """Send as `nc -N` does: the end of the input is the end of the transaction."""
-    reader, writer = await asyncio.open_connection(sock=await connect_host(*node, resolve_tcp))
+    reader, writer = await asyncio.open_connection(sock=raw)
     try:
         writer.write(data)
         writer.write_eof()

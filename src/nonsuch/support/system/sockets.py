@@ -27,7 +27,6 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from nonsuch.support.system.forks import keep_socket_from_forks
 from nonsuch.support.system.network_interfaces import interfaces
 
 Option = tuple[int, int, int]
@@ -273,27 +272,6 @@ def port_taken_advice(port: int) -> str:
 
 
 # Connections.
-
-
-def begin_connection(family: int, kind: int, protocol: int, address: Address) -> socket.socket:
-    """A socket that becomes writable when its call has ended. Raises `OSError`."""
-    raw = socket.socket(family, kind, protocol)
-    try:
-        keep_socket_from_forks(raw)
-        raw.setblocking(False)
-        raw.setsockopt(*NO_DELAY)
-        with contextlib.suppress(BlockingIOError):
-            raw.connect(address)
-    except BaseException:
-        raw.close()
-        raise
-    return raw
-
-
-def connect_error(raw: socket.socket) -> OSError | None:
-    """Why the call of `begin_connection` has failed; None if it has succeeded."""
-    number = raw.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
-    return _os_error(number) if number else None
 
 
 def ready_sockets(

@@ -72,10 +72,6 @@ class Timer:
         """The time until the call."""
         return max(0.0, self._seconds - self._stopwatch.read())
 
-    def restart(self) -> None:
-        """Count the whole time again, unless it is over."""
-        self._stopwatch = Stopwatch(self._poll_seconds, self._loop.time)
-
     def cancel(self) -> None:
         """Do not call."""
         self._handle.cancel()
@@ -98,16 +94,9 @@ async def timeout(seconds: float | None) -> AsyncIterator[asyncio.Timeout]:
         async with asyncio.timeout(seconds) as limit:
             yield limit
         return
-    async with restartable_timeout(seconds) as (limit, _):
-        yield limit
-
-
-@contextlib.asynccontextmanager
-async def restartable_timeout(seconds: float) -> AsyncIterator[tuple[asyncio.Timeout, Timer]]:
-    """`timeout` with its timer. To limit silence, restart that at each sign of life."""
     async with asyncio.timeout(None) as limit:
         timer = Timer(seconds, lambda: limit.reschedule(0.0))
         try:
-            yield limit, timer
+            yield limit
         finally:
             timer.cancel()

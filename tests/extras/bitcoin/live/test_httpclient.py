@@ -3,15 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from contextlib import suppress
 
 import pytest
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.extras.bitcoin.httpclient import HttpClient, HttpReply
+from nonsuch.extras.bitcoin.httpclient import HttpClient, HttpReply, Stream
+from nonsuch.support.system import sockets
 from nonsuch.support.text.addresses import parse_url
 
 PORTS = {"http": 80, "https": 443}
+
+
+def client_of(url: str, bytes_max: int = 100) -> HttpClient:
+    parsed = parse_url(url, PORTS, "")
+    return HttpClient(parsed, connect_seconds=60, silent_seconds=60, bytes_max=bytes_max)
 
 
 async def posted(answer: bytes, bytes_max: int = 100) -> HttpReply:
@@ -24,8 +31,8 @@ async def posted(answer: bytes, bytes_max: int = 100) -> HttpReply:
 
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
-        client = HttpClient(parse_url(f"http://127.0.0.1:{port}", PORTS, ""))
-        return await client.post(await client.connect(), b"{}", {}, bytes_max=bytes_max)
+        client = client_of(f"http://127.0.0.1:{port}", bytes_max)
+        return await client.post(await client.connect(), b"{}", {})
 
 
 async def test_an_answer_ends_with_its_length_or_with_the_connection() -> None:
@@ -58,8 +65,21 @@ async def test_an_endless_answer_is_not_read_to_its_end() -> None:
         ("http://müller.example:8332", "xn--mller-kva.example:8332"),
     ],
 )
-def test_the_host_is_named_as_in_the_url(url: str, host: str) -> None:
-    assert HttpClient(parse_url(url, PORTS, "")).host == host
+async def test_the_host_is_named_as_in_the_url(url: str, host: str) -> None:
+    client, (near, far) = client_of(url), socket.socketpair()
+    with far:
+        far.sendall(b"HTTP/1.0 400 Bad Request\r\nContent-Length: 3\r\n\r\nTLS")
+        await client.post(Stream(*await asyncio.open_connection(sock=near), 60), b"", {})
+        assert f"\r\nHost: {host}\r\n".encode() in far.recv(999)
+
+
+async def test_a_request_goes_to_no_proxy_and_follows_no_redirect(monkeypatch) -> None:
+    with sockets.held_port("127.0.0.1") as closed:
+        other = f"http://127.0.0.1:{closed.getsockname()[1]}"
+        monkeypatch.setenv("http_proxy", other)
+        monkeypatch.setenv("no_proxy", "")
+        reply = await posted(f"HTTP/1.0 307 Moved\r\nLocation: {other}\r\n\r\n".encode())
+    assert reply.status == 307
 
 
 # A secret in a request to another machine, without TLS.
@@ -85,11 +105,11 @@ class Secretive:
         async with await asyncio.start_server(self._serve, "127.0.0.1", 0) as server:
             # The client calls this machine at 0.0.0.0, which is no loopback address.
             url = f"http://0.0.0.0:{server.sockets[0].getsockname()[1]}/secret"
-            client = HttpClient(parse_url(url, PORTS, ""))
+            client = client_of(url)
             while self._answers:
                 with suppress(OSError, RemoteProtocolError):
                     login = {"Authorization": "Basic secret"}
-                    await client.post(await client.connect(), b"", login, bytes_max=100)
+                    await client.post(await client.connect(), b"", login)
         return [b"secret" in request for request in self.requests]
 
 

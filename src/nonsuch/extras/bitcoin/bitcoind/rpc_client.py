@@ -29,7 +29,7 @@ from nonsuch.extras.bitcoin.bitcoind.interface import (
     submit_result,
 )
 from nonsuch.extras.bitcoin.block import HEADER_BYTES, hash_text
-from nonsuch.extras.bitcoin.httpclient import HttpClient, HttpReply, Streams
+from nonsuch.extras.bitcoin.httpclient import HttpClient, HttpReply, Stream
 from nonsuch.extras.bitcoin.node_messages import MinedBlock
 from nonsuch.extras.bitcoin.template import (
     OTHER_CHAIN,
@@ -41,7 +41,7 @@ from nonsuch.extras.bitcoin.template import (
 )
 from nonsuch.live.tcp import reason_of
 from nonsuch.support.system.durable_files import first_bytes
-from nonsuch.support.system.timers import restartable_timeout, timeout
+from nonsuch.support.system.timers import timeout
 from nonsuch.support.text.addresses import parse_url
 from nonsuch.support.text.encodings import decode_text
 from nonsuch.work.puzzle import sha256d
@@ -215,7 +215,12 @@ class RpcNode:
         name, _, secret = parsed.login.partition(":")
         self.user = unquote(name)
         self._login = _Login(self.user, unquote(secret) or password, cookie)
-        self._client = HttpClient(parsed)
+        self._client = HttpClient(
+            parsed,
+            connect_seconds=CONNECT_SECONDS,
+            silent_seconds=ANSWER_SECONDS,
+            bytes_max=ANSWER_BYTES_MAX,
+        )
         self._authorization = ""
         self._can_wait = True
         self._has_grown = self._was_checked = False
@@ -430,12 +435,9 @@ class RpcNode:
     async def _post_request(self, body: bytes) -> HttpReply:
         self._authorization = self._authorization or self._login.header()
         headers = {"Authorization": self._authorization}
-        streams = await self._open_connection()
+        stream = await self._open_connection()
         try:
-            async with restartable_timeout(ANSWER_SECONDS) as (_, timer):
-                reply = await self._client.post(
-                    streams, body, headers, bytes_max=ANSWER_BYTES_MAX, on_bytes=timer.restart
-                )
+            reply = await self._client.post(stream, body, headers)
         except TimeoutError:
             raise NodeUnusable(
                 f"the node at {self.address} has not answered for {ANSWER_SECONDS:.0f} seconds:"
@@ -454,10 +456,9 @@ class RpcNode:
             raise self._bad_answer_error(f"more than {ANSWER_BYTES_MAX} bytes")
         return reply
 
-    async def _open_connection(self) -> Streams:
+    async def _open_connection(self) -> Stream:
         try:
-            async with timeout(CONNECT_SECONDS):
-                return await self._client.connect()
+            return await self._client.connect()
         except ssl.SSLCertVerificationError as error:
             raise NodeWrong(
                 f"the certificate of {self.address} is not trusted here ({error.verify_message}):"
@@ -467,7 +468,7 @@ class RpcNode:
             raise NodeWrong(
                 f"{self.address} does not speak TLS: write http://, not https://"
             ) from None
-        except (OSError, TimeoutError) as error:
+        except OSError as error:
             self._can_wait = True  # It may start again with other settings.
             raise NodeUnusable(
                 f"cannot reach the node at {self.address} ({reason_of(error)}): start it with"
