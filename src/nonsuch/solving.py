@@ -315,7 +315,7 @@ def _read_message(
     if is_hex:
         content = hex_message(decode_text(content, source), source)
     elif not is_binary:
-        content = text_message(content, source, "binary=True", is_file=True)
+        content = text_message(content, source, "binary=True")
     return (content, None) if template is None else (None, content)
 
 

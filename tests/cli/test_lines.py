@@ -11,7 +11,6 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.cli.input_lines import LINE_BYTES_MAX, read_lines, read_texts
-from nonsuch.support.text import encodings
 
 
 async def all_lines(descriptor: int) -> list[bytes]:
@@ -25,7 +24,7 @@ async def test_lines_of_a_file_without_their_ends(tmp_path: Path) -> None:
     assert await all_lines(descriptor) == [b"one", b"two", b"", b"last without an end"]
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 async def test_lines_of_a_file_with_a_byte_order_mark_are_those_of_a_clean_one(
     tmp_path: Path, encoding: str
 ) -> None:
@@ -136,7 +135,7 @@ async def test_texts_do_not_depend_on_how_they_were_saved(tmp_path, encoding, en
         pytest.param([b"Jos\xe9", b"Ann", b"\xa0", b"K\xc3\xa4se \xff"], id="Latin-1"),
         pytest.param([b"\x80", b"\xff\xfea\x00", b"\xef\xbb\xbf\xff"], id="like marks"),
         pytest.param([b"a\x00b\x00\r\x00", b"\x00"], id="UTF-16 without a mark"),
-        pytest.param([b"PK\x03\x04\x14", b"\xed\xa0\x80"], id="like a workbook"),
+        pytest.param([b"PK\x03\x04\x14\0", b"\xed\xa0\x80"], id="like a workbook"),
         pytest.param([bytes(range(254, 10, -1))] * 600, id="CR in lines that cross two reads"),
     ],
 )
@@ -158,14 +157,10 @@ async def test_a_line_in_another_encoding_is_refused_with_its_number_and_advice(
     assert reason.endswith("Windows-1252): save it as UTF-8")
 
 
-async def test_on_windows_a_file_may_have_the_systems_code_page(tmp_path, monkeypatch, caplog):
-    monkeypatch.setattr(encodings, "ansi_encoding", lambda: "cp1252")
-    assert await texts_of(tmp_path, b"Jos\xe9", "names.txt") == (["José"], [])
-    caplog.clear()
-    assert await data_of(tmp_path, b"Jos\xe9\n" * 2, "names.txt") == ["José".encode()] * 2
-    (warning,) = caplog.messages
-    assert warning.startswith("names.txt is not UTF-8, and is read as cp1252")
-    assert (await texts_of(tmp_path, b"Jos\xe9"))[0] == [], "a pipe has another code page"
+async def test_a_line_is_not_read_in_the_systems_code_page(tmp_path, monkeypatch):
+    monkeypatch.setattr("locale.getencoding", lambda: "cp1252")
+    assert (await texts_of(tmp_path, b"Jos\xe9", "names.txt"))[0] == []
+    assert await data_of(tmp_path, b"Jos\xe9", "names.txt") == [b"Jos\xe9"]
 
 
 @pytest.mark.parametrize(
@@ -173,7 +168,8 @@ async def test_on_windows_a_file_may_have_the_systems_code_page(tmp_path, monkey
     [
         ("one\r\ntwo\r\n".encode("utf-16-le"), "UTF-16 without a byte-order mark"),
         ("one\ntwo\n".encode("utf-16-be"), "UTF-16 without a byte-order mark"),
-        (b"PK\x03\x04\x14\nxl/workbook.xml\n\xff", "is a workbook or document"),
+        ("one\ntwo\n".encode("utf-32"), "UTF-32"),
+        (b"PK\x03\x04\x14\0\6\0\nxl/workbook.xml\n\xff", "is a workbook or document"),
     ],
 )
 async def test_no_part_of_a_file_that_is_not_text_is_read(tmp_path, content, words):

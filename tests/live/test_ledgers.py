@@ -1202,7 +1202,7 @@ def test_what_is_no_ledger_is_refused_with_its_place_and_left_alone(
     assert path.read_bytes() == garbage
 
 
-@pytest.mark.parametrize("encoding", ["latin-1", "utf-16-le"])
+@pytest.mark.parametrize("encoding", ["latin-1", "utf-16-le", "utf-32"])
 def test_a_ledger_in_an_encoding_that_it_does_not_name_is_refused_and_left_alone(
     path: Path, encoding: str
 ) -> None:
@@ -1216,7 +1216,7 @@ def test_a_ledger_in_an_encoding_that_it_does_not_name_is_refused_and_left_alone
     assert path.read_bytes() == data
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-32"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_ledger_that_an_editor_saved_is_read_and_goes_on_as_utf_8(
     path: Path, encoding: str
 ) -> None:

@@ -11,7 +11,6 @@ import sys
 
 import pytest
 
-from nonsuch.support.system.console import ansi_encoding
 from tests.cli.conftest import run_here
 from tests.windows import consoles
 
@@ -109,12 +108,7 @@ def test_a_message_is_the_same_however_powershell_has_saved_it(tmp_path) -> None
     ):
         file.write_bytes(content)
         assert hash_of("--file", str(file)) == hash_of(stdin=content) == (plain, "")
-    text = b"K\xe4se".decode(ansi_encoding())
     file.write_bytes(b"K\xe4se\r\n")
-    found, warning = hash_of("--file", str(file))
-    assert found == hash_of(text)[0]
-    assert f"is not UTF-8, and is read as {ansi_encoding()}" in warning
-    file.write_bytes(b"\xe4\x01\x02")
     assert "use --binary" in run_here("solve", "--file", str(file), "--zeros", "1").errors
 
 

@@ -30,9 +30,6 @@ LINE_BYTES_MAX = 2**16
 LINES_AHEAD = 64
 """Lines that are read in advance."""
 
-_MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE, codecs.BOM_UTF16_BE)
-"""Byte-order marks. That of UTF-16-LE is missing because that of UTF-32-LE begins with it."""
-
 _BYTES_KEPT = "%s is not UTF-8 text: such lines keep their bytes; if it is text, save it as UTF-8"
 
 
@@ -46,8 +43,6 @@ async def read_texts(
     warning; `encode(errors="surrogateescape")` gives its bytes. Call it in the main thread.
     """
     source, number, has_warned = "standard input" if file == "-" else file, 0, False
-    # A pipe from cmd has another code page than a file.
-    guess = None if file == "-" else encodings.ansi_guess(file)
     try:
         async for line in read_lines(descriptor, source, keeps_bytes=keeps_bytes):
             number += 1
@@ -55,12 +50,12 @@ async def read_texts(
             try:
                 if len(line) > LINE_BYTES_MAX:
                     raise LocalError(f"{where} has more than {LINE_BYTES_MAX} bytes: shorten it")
-                if keeps_bytes and not (encodings.is_utf_8_text(line) or (guess and guess(line))):
+                if keeps_bytes and not encodings.is_utf_8_text(line):
                     if not has_warned:
                         _log.warning(_BYTES_KEPT, where)
                     has_warned = True
                     yield line.decode(errors="surrogateescape")
-                elif (text := encodings.decode_text(line, where, guess)).strip():
+                elif (text := encodings.decode_text(line, where)).strip():
                     yield text
             except LocalError as error:
                 refuse(str(error))
@@ -107,11 +102,11 @@ def _convert_to_utf_8(pieces: Iterator[bytes], source: str, keeps_bytes: bool) -
     beginning = b""
     for piece in pieces:
         beginning += piece
-        if not any(mark.startswith(beginning) for mark in _MARKS):
-            break  # There are enough bytes to know the encoding.
-    if not keeps_bytes:
-        encodings.check_beginning(beginning, source)
+        if len(beginning) >= len(codecs.BOM_UTF8) or beginning.endswith((b"\n", b"\r")):
+            break  # A byte-order mark would be whole now.
     encoding = encodings.declared_encoding(beginning)
+    if not keeps_bytes or encoding == "utf-16":  # The mark of UTF-32 begins like that one.
+        encodings.check_beginning(beginning, source)
     if encoding.startswith("utf-8"):
         yield beginning.removeprefix(codecs.BOM_UTF8)
         yield from pieces

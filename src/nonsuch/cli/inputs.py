@@ -78,7 +78,7 @@ def read_message(
         return content
     if hexadecimal:
         return hex_message(decode_text(content, source), source)
-    return text_message(content, source, "--binary", is_file=file is not None)
+    return text_message(content, source, "--binary")
 
 
 def _read_file_or_stdin(file: Path | None) -> tuple[bytes, str]:

@@ -6,20 +6,19 @@ import binascii
 
 from nonsuch.errors import LocalError
 from nonsuch.support.basics.hex_digits import joined_digits
-from nonsuch.support.text.encodings import ansi_guess, decode_text
+from nonsuch.support.text.encodings import decode_text
 
 MESSAGE_BYTES_MAX = 64 * 2**20
 """A larger file is more likely the wrong file than a message."""
 
 
-def text_message(content: bytes, source: str, binary: str, *, is_file: bool) -> bytes:
+def text_message(content: bytes, source: str, binary: str) -> bytes:
     """A text as UTF-8 without its last line ending, however it was saved.
 
     `binary` is the option that an error recommends for what is not text.
     """
     try:
-        # A pipe from cmd has another code page than a file.
-        text = decode_text(content, source, ansi_guess(source) if is_file else None)
+        text = decode_text(content, source)
     except LocalError as error:
         raise LocalError(f"{error}, or use {binary} to hash its bytes unchanged") from None
     return text.encode().removesuffix(b"\n").removesuffix(b"\r")

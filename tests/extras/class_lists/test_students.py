@@ -212,7 +212,7 @@ def test_codes_of_the_lecturer_are_used_and_only_missing_ones_are_made(tmp_path)
         ('name,code\nAnna,1\n"Bob,2\nCleo,3\n', r'row 3: a quotation mark \("\) is missing'),
         (f"name\n{'A' * 65}\n", "row 2: the name has 65 characters; the limit is 64: shorten it"),
         ("name\n" + "Anna\n" * (STUDENTS_MAX + 1), "has 2001 names; the limit is 2000"),
-        (b"PK\x03\x04\x14\x00\xff", 'is a workbook or document: save it as "CSV'),
+        (b"PK\x03\x04\x14\0\6\0\xff", 'is a workbook or document.*: save it as "CSV'),
     ],
 )
 def test_an_error_names_the_row_and_what_to_do(tmp_path, content, cause):

@@ -52,7 +52,7 @@ _FIRST_LINE = re.compile(rb'nonsuch journal (\d+) ("(?:[^"\\]|\\.)*") ([0-9a-f]{
 _ENDING = re.compile(rb"[0-9a-f]{8}\.\t.*\n", re.DOTALL)
 """The last line of a commit."""
 _SUM_CHARACTERS = 8
-_MARK_BYTES_MAX = 4
+_MARK_BYTES_MAX = 3
 _FULL_STOP, _LINE_FEED = b".\n"
 
 json_string = msgspec.json.encode

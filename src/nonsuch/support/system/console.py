@@ -154,13 +154,3 @@ def _read_chunks(descriptor: int) -> Iterator[bytes]:
     with suppress(OSError), open(descriptor, "rb", buffering=0, closefd=False) as stream:
         while piece := stream.read(READ_BYTES):
             yield piece
-
-
-def ansi_encoding() -> str | None:
-    """The encoding of `Set-Content` in PowerShell 5.1, such as cp1252; None on other systems."""
-    if sys.platform == "win32":
-        from nonsuch.support.system.win32 import get_code_page
-
-        return f"cp{get_code_page()}"
-    else:
-        return None

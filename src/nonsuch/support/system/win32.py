@@ -9,7 +9,7 @@ import ctypes
 import functools
 import sys
 from collections.abc import Callable
-from ctypes.wintypes import BOOL, DWORD, HANDLE, LPDWORD, UINT
+from ctypes.wintypes import BOOL, DWORD, HANDLE, LPDWORD
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -59,4 +59,3 @@ class Function:
 close_handle = Function("CloseHandle", BOOL, HANDLE)
 get_console_mode = Function("GetConsoleMode", BOOL, HANDLE, LPDWORD, failure=None)
 set_console_mode = Function("SetConsoleMode", BOOL, HANDLE, DWORD, failure=None)
-get_code_page = Function("GetACP", UINT)

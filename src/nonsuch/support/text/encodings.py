@@ -2,39 +2,28 @@
 
 Every text that a command reads from a file or a pipe (a message, a token, a configuration, a
 ledger) is decoded here, so that all commands accept the same files: with byte-order marks, in
-UTF-16, or with CRLF. An undeclared encoding is guessed only for tables, and on Windows for files
-that people write. Otherwise the error names the likely one and says how to save the file.
+UTF-16, or with CRLF. Text that is hashed is never guessed: the error says how to save the file.
 """
 
 from __future__ import annotations
 
-import codecs
+import locale
 import logging
 import os
 import re
 from collections.abc import Callable
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
 
 from nonsuch.errors import LocalError, as_local_error
-from nonsuch.support.system.console import ansi_encoding
 
 _log = logging.getLogger("nonsuch")
 
-_MARKS = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF32_LE, "utf-32"),  # before UTF-16, whose mark is the beginning of this one
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
+BEGINNING_BYTES = 16
+"""The bytes that `check_beginning` looks at."""
 
-_SAVE = "save it as UTF-8"
-_SAVE_TABLE = 'save it as "CSV UTF-8"'
-"""Excel has this name for the format. Its plain CSV depends on the country."""
-
-_WORKBOOKS = (b"PK\x03\x04", bytes.fromhex("d0cf11e0a1b11ae1"))
-"""How the files of spreadsheets and text processors begin: .xlsx, .ods and .docx, and .xls."""
+_CODECS = {"utf-8": "utf-8-sig", "utf-16le": "utf-16", "utf-16be": "utf-16"}
+"""For each byte-order mark, Python's codec that drops it."""
 
 _CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]"
 """Characters that steer a terminal, turn the direction of a line, or are invalid in XML."""
@@ -48,7 +37,9 @@ def declared_encoding(beginning: bytes) -> str:
 
     The codec of this name drops the mark, whether it decodes the whole or piece by piece.
     """
-    return next((name for mark, name in _MARKS if beginning.startswith(mark)), "utf-8")
+    import webencodings  # A browser's tab does not have it.
+
+    return _CODECS.get(webencodings.decode(beginning[:3], "ascii")[1].name, "utf-8")
 
 
 def decode_text(content: bytes, source: str, guess: Guess | None = None) -> str:
@@ -62,34 +53,34 @@ def decode_text(content: bytes, source: str, guess: Guess | None = None) -> str:
     try:
         text = content.decode(encoding)
     except UnicodeDecodeError as error:
-        guessed = guess(content) if guess is not None and encoding == "utf-8" else None
-        if guessed is None:
-            name = "UTF-8" if encoding.startswith("utf-8") else encoding.upper()
+        if guess is None or encoding != "utf-8" or (guessed := guess(content)) is None:
             raise LocalError(
-                f"{source} is not {name} text: byte {error.start} is 0x{content[error.start]:02x}"
-                f" (perhaps it is in Latin-1 or Windows-1252): {_advice_for(source)}"
+                f"{source} is not {encoding.removesuffix('-sig').upper()} text: byte {error.start}"
+                f" is 0x{error.object[error.start]:02x} (perhaps it is in Latin-1 or Windows-1252):"
+                f" {_advice_for(source)}"
             ) from None
         text = guessed
     return text.replace("\r\n", "\n")
 
 
 def check_beginning(content: bytes, source: str) -> None:
-    """Raise `LocalError` if the first bytes of a file show that it cannot be read as text."""
-    if content.startswith(_WORKBOOKS):
-        raise LocalError(f"{source} is a workbook or document: {_SAVE_TABLE} or text")
-    if declared_encoding(content) == "utf-8" and _looks_like_utf_16(content):
-        advice = _advice_for(source)
-        raise LocalError(f"{source} seems to be UTF-16 without a byte-order mark: {advice}")
+    """Raise `LocalError` if a file begins with zero bytes, which would pass for UTF-8."""
+    if content[:BEGINNING_BYTES].decode(declared_encoding(content), "replace").count("\0") > 1:
+        raise LocalError(
+            f"{source} has zero bytes (perhaps it is a workbook or document, UTF-32, or UTF-16"
+            f" without a byte-order mark): {_advice_for(source)}"
+        )
 
 
 def is_utf_8_text(content: bytes) -> bool:
-    """Whether this is UTF-8, and no workbook. A zero byte shows binary data, or UTF-16."""
-    is_valid = content.decode(errors="ignore").encode() == content
-    return is_valid and b"\0" not in content and not content.startswith(_WORKBOOKS)
+    """Whether this is UTF-8. A zero byte shows binary data, or UTF-16."""
+    return b"\0" not in content and content.decode(errors="ignore").encode() == content
 
 
 def _advice_for(source: str) -> str:
-    return _SAVE_TABLE if source.lower().endswith(".csv") else _SAVE
+    """Excel has a name of its own for the format. Its plain CSV depends on the country."""
+    is_table = source.lower().endswith((".csv", ".ods", ".xls"))
+    return 'save it as "CSV UTF-8"' if is_table else "save it as UTF-8"
 
 
 def read_text(path: Path, bytes_max: int, guess: Guess | None = None) -> str:
@@ -114,23 +105,16 @@ def read_bytes(path: Path, bytes_max: int) -> bytes:
 
 
 def ansi_guess(source: str) -> Guess:
-    """The guess for a file that a person has written: on Windows, the system's ANSI code page.
-
-    It warns once, also if it gets the file line by line.
-    """
-    return partial(_decode_ansi, source, cache(_log.warning))
+    """The guess for settings that a person has written: on Windows, the system's ANSI code page."""
+    return partial(_decode_ansi, source)
 
 
-def _decode_ansi(source: str, warn: Callable[[str], None], content: bytes) -> str | None:
-    if (name := ansi_encoding()) is None:
-        return None
+def _decode_ansi(source: str, content: bytes) -> str | None:
     try:
-        text = content.decode(name)
+        text = content.decode(name := locale.getencoding())
     except (UnicodeDecodeError, LookupError):
         return None
-    if re.search(_CONTROL, text.replace("\r", "")):  # It is no text.
-        return None
-    warn(f"{source} is not UTF-8, and is read as {name}; if that is wrong, {_SAVE}")
+    _log.warning("%s is read as %s; if that is wrong, save it as UTF-8", source, name)
     return text
 
 
@@ -152,9 +136,3 @@ def json_escapes(characters: str) -> str:
     import json
 
     return json.dumps(characters)[1:-1]
-
-
-def _looks_like_utf_16(content: bytes) -> bool:
-    """Whether every second byte is zero, as in the UTF-16 of a Western text."""
-    sample = content[:256]
-    return len(sample) >= 2 and (not any(sample[1::2]) or not any(sample[::2]))
