@@ -43,11 +43,9 @@ def test_a_pattern_replaces_it_and_an_origin_is_refused():
         asyncio.run(nonsuch.solve_async("a", upto=9, highest="no"))
 
 
-def test_a_pickle_names_the_field_only_if_a_worker_must_know_it():
+def test_a_pickle_opens_with_and_without_the_field():
     high, backwards = Puzzle(highest=True), Puzzle(backwards=True)
     assert pickle.loads(pickle.dumps(high)) == high
-    assert b"highest" in pickle.dumps(high)
-    assert b"highest" not in pickle.dumps([backwards, Puzzle()])
     earlier = object.__new__(Puzzle)
     earlier.__setstate__(backwards.__getstate__()[:-1])
     assert earlier == backwards

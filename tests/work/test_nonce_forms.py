@@ -4,7 +4,6 @@ import base64
 import itertools
 import pickle
 import re
-import sys
 
 import pytest
 from hypothesis import given
@@ -136,15 +135,17 @@ def test_a_puzzle_can_be_pasted_and_pickled(nonce):
     assert eval(repr(puzzle), {**vars(nonsuch)}) == puzzle == pickle.loads(pickle.dumps(puzzle))
 
 
-@pytest.mark.parametrize("new", [Puzzle(backwards=True), Decimal(6), Hex(8, upper=True)])
-def test_a_worker_that_would_ignore_a_field_cannot_open_the_pickle(new, monkeypatch):
-    usual = [Puzzle("a", origin=5), Hex(8)]
-    sent, sent_usual = pickle.dumps(new), pickle.dumps(usual)
-    assert pickle.loads(sent) == new
-    monkeypatch.setitem(sys.modules, "nonsuch.work.pickles", None)
-    assert pickle.loads(sent_usual) == usual
-    with pytest.raises(ImportError):
-        pickle.loads(sent)
+def test_a_stored_pickle_that_names_its_later_fields_opens():
+    stored = base64.b64decode(
+        "gASVTgEAAAAAAABdlCiMFG5vbnN1Y2gud29yay5waWNrbGVzlIwGX2VtcHR5lJOUjBNub25zdWNoLndvcmsucHV6"
+        "emxllIwGUHV6emxllJOUhZRSlH2UKIwGcHJlZml4lEMAlIwFbm9uY2WUjBJub25zdWNoLndvcmsubm9uY2WUjAdE"
+        "ZWNpbWFslJOUKYGUfZSMBXdpZHRolEsBc2KMBnN1ZmZpeJRoC4wEaGFzaJSMBnNoYTI1NpSMBW9yZGVylIwDYmln"
+        "lIwJcmFua19iaXRzlE0AAYwGb3JpZ2lulEsAjAliYWNrd2FyZHOUiHViaANoBoWUUpR9lChoCmgLaAxoEGgTaAto"
+        "FGgVaBZoF2gYTQABaBlLAIwHaGlnaGVzdJSIdWJoA2gPhZRSlH2UaBJLBnNiaANoDYwDSGV4lJOUhZRSlH2UKGgS"
+        "SwiMBXVwcGVylIh1YmUu"
+    )
+    values = [Puzzle(backwards=True), Puzzle(highest=True), Decimal(6), Hex(8, upper=True)]
+    assert pickle.loads(stored) == values
 
 
 def test_a_pickle_without_the_later_fields_opens():

@@ -1,4 +1,4 @@
-"""Pickles from and for a release in which a frozen dataclass had fewer fields."""
+"""Stored pickles from a release in which a frozen dataclass had fewer fields."""
 
 from __future__ import annotations
 
@@ -11,24 +11,7 @@ if TYPE_CHECKING:
 
 
 def added_field[T](*added: str) -> Callable[[type[T]], type[T]]:
-    """A decorator: if a pickle lacks these fields, oldest first, they get their defaults.
-
-    An earlier release ignores such a field, so its worker in a cluster would search another puzzle.
-    With another value than the default, the pickle needs this module, and names the field: that
-    release lacks the module, or a slot of this name.
-    """
-
-    def reduce(self: DataclassInstance, protocol: int) -> object:
-        declared = self.__dataclass_fields__
-        unused = [name for name in added if getattr(self, name) == declared[name].default]
-        if len(unused) == len(added):
-            return object.__reduce_ex__(self, protocol)
-        state = self.__getstate__()
-        # A subclass with slots has a `__setstate__` of its own, which takes only a list.
-        if isinstance(state, list) and getattr(type(self), "__setstate__", None) is restore:
-            pairs = zip(fields(self), state, strict=True)
-            state = {field.name: value for field, value in pairs if field.name not in unused}
-        return _empty, (type(self),), state
+    """A decorator: if a pickle lacks these fields, oldest first, they get their defaults."""
 
     def restore(self: DataclassInstance, state: list[object] | dict[str, object]) -> None:
         defaults = {field.name: field.default for field in fields(self)}
@@ -41,11 +24,11 @@ def added_field[T](*added: str) -> Callable[[type[T]], type[T]]:
 
     def decorate(kind: type[T]) -> type[T]:
         type.__setattr__(kind, "__setstate__", restore)
-        type.__setattr__(kind, "__reduce_ex__", reduce)
         return kind
 
     return decorate
 
 
 def _empty[T](kind: type[T]) -> T:
+    """Pickles of releases up to 0.5.0 name this function, and have a dictionary as their state."""
     return object.__new__(kind)

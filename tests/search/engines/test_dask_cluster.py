@@ -243,8 +243,7 @@ MASKED = Puzzle(b"masked", Mask(["abcdefghij"] * 7))
 
 DAMAGES = {
     "Mask": "import nonsuch.work.nonce as module; del module.Mask",
-    "another version": "import nonsuch; nonsuch.Puzzle.rank = lambda *_: 2**255",
-    "NoneType": "from nonsuch.search.engines import engine; engine.run_search = None",
+    "nonsuch 0.0.9": "import nonsuch; nonsuch.__version__ = '0.0.9'",
     "Python 3.99": "import sysconfig; sysconfig.get_python_version = lambda: '3.99'",
 }
 """What makes a worker like one with other versions, by a word of the reason for its refusal."""

@@ -25,14 +25,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-import hashlib
 import itertools
 import logging
 import threading
 import uuid
 from collections.abc import Callable, Container, Iterator
 from concurrent.futures import Executor, Future
-from operator import attrgetter
 from sysconfig import get_python_version
 from typing import cast
 
@@ -45,11 +43,10 @@ from nonsuch.errors import LocalError
 from nonsuch.search.engines import dask_clusters
 from nonsuch.search.engines.background_loop import BackgroundLoop, LoopHandle
 from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, Connect, Size
-from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, Piece, halt_here, job_of, perform
+from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, halt_here, job_of
 from nonsuch.search.engines.resilient_executor import ResilientExecutor
 from nonsuch.support.basics.bounded_dict import BoundedDict
-from nonsuch.work.goals import Lowest
-from nonsuch.work.puzzle import Puzzle
+from nonsuch.version import __version__
 
 WITHDRAW_SECONDS = 1.0
 """How long after a halt a piece may come back by itself; it usually takes about 20 ms."""
@@ -66,9 +63,6 @@ RETRIES = 3
 QUIET = ("distributed", "distributed.client", "tornado", "tornado.application")
 """Loggers that are turned off. They repeat that a peer was lost, which is logged here once."""
 
-PROBE = Piece("probe", Puzzle(b"fit to search", hash="sha512"), 0, 10, Lowest())
-"""Not SHA-256: a worker of a version that knows no other function would use that for all."""
-
 _CHECKED_CALL = """
 def reply():
     import distributed, pickle, sysconfig
@@ -76,9 +70,10 @@ def reply():
     if sysconfig.get_python_version() != python:
         return worker, f"it has Python {sysconfig.get_python_version()}, not {python}"
     try:
-        call, checks, expected = pickle.loads(work)
-        if [check() for check in checks] != expected:
-            return worker, "it has another version of nonsuch"
+        from nonsuch import __version__
+        if __version__ != version:
+            return worker, f"it has nonsuch {__version__}, not {version}"
+        call = pickle.loads(work)
     except Exception as error:
         return worker, f"{type(error).__name__}: {error}"
     return (call(),)
@@ -322,20 +317,11 @@ def _cancel_all(futures: list[Future[object]]) -> None:
 
 def _pickled_call[T](call: functools.partial[T]) -> Callable[[], _Reply[T]]:
     """A call that checks its worker first, made of functions that every Python with Dask has."""
-    checks = [*_checks_for(call.args[0])] if job_of(call.args) else []
-    work = cloudpickle.dumps((call, checks, [check() for check in checks]))
+    versions = {"python": get_python_version(), "version": __version__}
     # If a later Dask does not know an option of `submit`, it passes it on, and `dict` takes it.
-    names = {"source": _CHECKED_CALL, "python": get_python_version(), "work": work}
+    names = {"source": _CHECKED_CALL, "work": cloudpickle.dumps(call), **versions}
     run = functools.partial(eval, "exec(source) or reply()")
     return cast("Callable[[], _Reply[T]]", compose(run, functools.partial(dict, names)))
-
-
-def _checks_for(piece: Piece) -> Iterator[Callable[[], object]]:
-    """Calls whose results differ in a release that misreads this piece, and would miss proofs."""
-    digest = hashlib.shake_128().digest(piece.puzzle.function.size)  # A real one may be slow.
-    yield functools.partial(piece.puzzle.rank, digest)
-    yield functools.partial(piece.puzzle.nonce.encode, piece.start)
-    yield compose(attrgetter("best"), functools.partial(perform, PROBE))
 
 
 def open_dask(address: object, *, workers: int | None, insecure: bool) -> DaskEngine:
