@@ -160,7 +160,7 @@ def test_an_invalid_report_is_an_error_that_says_so(junk: bytes) -> None:
         parse_page(junk, PLACE)
 
 
-def test_a_pool_that_is_older_knows_no_slots(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_report_without_slots_shows_none(capsys: pytest.CaptureFixture[str]) -> None:
     core = Pool(PoolSettings(), random.Random(1))
     report = msgspec.json.decode(msgspec.json.encode(core.statistics(1.0)), type=dict[str, object])
     del report["slots"], report["workers"]
@@ -254,14 +254,13 @@ def test_a_long_id_is_shown_whole_and_does_not_widen_the_table():
     ]
 
 
-def test_status_says_what_an_earlier_pool_leaves_out(capsys):
+def test_status_says_how_many_miners_it_lists(capsys):
     table = Table()
     for number in range(103):
         table.miner(f"m{number}")
     jobs = [job(number, total=2**64) for number in range(100)]
-    status._print_pool(PLACE, replace(table.statistics, jobs=120), jobs, is_earlier=True)
+    status._print_pool(PLACE, table.statistics, jobs)
     text = capsys.readouterr().out
-    assert "the pool reports 100 of 120 jobs; update it" in text
     assert "100 of 103 miners are listed" in text
     assert "%" not in text, "it does not say which work it expects"
 

@@ -2,7 +2,6 @@
 
 import json
 import re
-import sys
 
 import pytest
 
@@ -13,25 +12,6 @@ from nonsuch.networks.pool.job_tracker import Decided
 from tests.cli.conftest import run_here
 
 ENDLESS = ("--zeros", "15", "--detach")
-
-EARLIER_POOL = """
-import sys
-from msgspec.structs import replace
-from nonsuch.cli import main
-from nonsuch.networks.pool import messages, pool
-
-take = pool.Pool.take
-
-def without_new_fields(self, peer, message):
-    assert not isinstance(message, messages.Schedule)
-    if isinstance(message, messages.Submit):
-        message = replace(message, count=1, priority=0)
-    take(self, peer, messages.Ask() if isinstance(message, messages.Ask) else message)
-
-messages.JOB_VERSION, pool.Pool.take = 1, without_new_fields
-main(sys.argv[4:])
-"""
-"""It stands before `python -m nonsuch`, and runs a pool whose `job_version` is 1."""
 
 
 @pytest.fixture(autouse=True)
@@ -172,19 +152,3 @@ def test_count_needs_further_jobs_only_above_the_limit(
     assert nonces_in(one.output) == nonces_in(several.output) == first_nonces("hello", 3, found)
     assert one.code == several.code == int(found < 12)
     assert json.loads(run_here("status", "--json").output)["jobs_accepted"] == 1 + job_count
-
-
-def test_an_earlier_pool_gets_one_job_for_each_proof_and_no_new_request(network):
-    network.pool(before=(sys.executable, "-c", EARLIER_POOL))
-    network.miner()
-    done = run_here("submit", "hello", "--zeros", "3", "--count", "3", "--priority", "1")
-    assert nonces_in(done.output) == first_nonces("hello", 3, 3)
-    assert done.errors.count("ignores --priority") == 1
-    for command in (
-        ("submit", "a b", "--count", "2", *ENDLESS),
-        ("pause", "mine"),
-        ("cancel", "--all"),
-    ):
-        refused = run_here(*command)
-        assert (refused.code, "of an earlier release" in refused.errors) == (2, True)
-    assert json.loads(run_here("status", "--json").output)["jobs_accepted"] == 3

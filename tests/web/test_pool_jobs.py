@@ -120,12 +120,13 @@ def test_a_restart_of_the_pool_keeps_the_pause_and_the_miners_of_the_shards() ->
     assert shards_of(story) == [(0, "done", "m", "")]
 
 
-def test_a_cancelled_job_is_not_called_refused_and_its_id_can_be_used_again() -> None:
+@pytest.mark.parametrize("reason", ["withdrawn", "its client disconnected and cannot come back"])
+def test_a_cancelled_job_is_not_called_refused_and_its_id_can_be_used_again(reason) -> None:
     story = Story("pool")
     story.tells("pool", accepted())
     story.tells("pool", facts.JobScheduled("j", True, 0))
     story.tells("pool", facts.JobEnded("j", "withdrawn", "bob"))
-    story.tells("client", facts.SubmitRefused("j", "withdrawn"))
+    story.tells("client", facts.SubmitRefused("j", reason))
     row = row_of(story)
     assert (row.state, row.cancelled, row.paused) == ("ended", True, False)
     assert story.told[-1] == "Job 'j' was cancelled by bob."

@@ -13,7 +13,7 @@ from nonsuch.networks.pool.messages import Hello
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import Relay
-from nonsuch.networks.pool.scenarios.hash_functions import EarlierMiner, StandIns
+from nonsuch.networks.pool.scenarios.hash_functions import SimpleMiner, StandIns
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.sim.conditions import PERFECT, Conditions
 from nonsuch.sim.world import World
@@ -85,7 +85,7 @@ def test_a_job_that_has_waited_for_a_miner_gets_its_half_and_no_more():
     assert network.runs(60) == pytest.approx({"waits": 30, "runs": 30}, abs=5)
 
 
-@pytest.mark.parametrize("wrap", [lambda core: core, EarlierMiner], ids=["express", "earlier"])
+@pytest.mark.parametrize("wrap", [lambda core: core, SimpleMiner], ids=["express", "simple"])
 @pytest.mark.slow
 def test_a_stream_of_new_jobs_starves_no_long_job(wrap):
     network = Network()
@@ -98,9 +98,9 @@ def test_a_stream_of_new_jobs_starves_no_long_job(wrap):
     pytest.fail("ten seconds of work are not done")
 
 
-def test_an_earlier_miner_takes_a_new_job_before_the_turns_of_ten_others():
+def test_a_simple_miner_takes_a_new_job_before_the_turns_of_ten_others():
     network = Network()
-    network.miner(wrap=EarlierMiner)
+    network.miner(wrap=SimpleMiner)
     for number in range(10):
         network.submits(f"long-{number}")
     network.runs(45)
@@ -216,7 +216,7 @@ def test_a_job_of_a_few_nonces_does_not_lower_the_rate_of_its_miner():
 # A slow line.
 
 
-@pytest.mark.parametrize("wrap", [lambda core: core, EarlierMiner], ids=["express", "earlier"])
+@pytest.mark.parametrize("wrap", [lambda core: core, SimpleMiner], ids=["express", "simple"])
 @pytest.mark.parametrize("delays", [(1.3, 1.3), (2.0, 2.0), (0.2, 2.0)])
 def test_leases_adapt_to_a_slow_line(delays, wrap):
     network = Network(Conditions(*delays))

@@ -37,12 +37,10 @@ from nonsuch.networks.pool.scenarios.chain_node import ChainNode
 from nonsuch.networks.pool.scenarios.cheats import PoolCheat
 from nonsuch.networks.pool.scenarios.hash_functions import HashesScenario
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.submitting.requests import raise_if_failed
 from nonsuch.node import Connected, Received, Search, Started
 from nonsuch.scenarios.base import play_seed
 from nonsuch.scenarios.cores import TamperingCore
 from nonsuch.sim.world import World
-from nonsuch.support.text.addresses import HostPort
 from nonsuch.work.hashes import hash_function
 from tests.networks.pool.table import (
     FORM,
@@ -93,15 +91,15 @@ def without_argon2(monkeypatch: pytest.MonkeyPatch) -> PuzzleForm:
 
 @pytest.mark.parametrize("name", ["md5", "sha3_512", "sha512d", "keccak256", "scrypt:n=2,size=20"])
 @pytest.mark.parametrize("target", [None, Target.from_work(200)], ids=["lowest", "first"])
-def test_the_answer_is_exact_and_earlier_miners_get_nothing(name, target) -> None:
+def test_the_answer_is_exact_and_simple_miners_get_nothing(name, target) -> None:
     table, puzzle = Table(THOROUGH), replace(PUZZLE, hash=name)
-    client, earlier = table.client(), table.connects()
-    earlier.says(Hello("miner", puzzle_version=2))
+    client, simple = table.client(), table.connects()
+    simple.says(Hello("miner", puzzle_version=2))
     client.says(submit(700, puzzle=puzzle, target=target))
-    assert "earlier releases" in client.of(Status)[-1].why
+    assert "version does not know" in client.of(Status)[-1].why
     finish(table, up_to_date(table, "a"), up_to_date(table, "b"))
     answer = lowest(puzzle, 0, 700) if target is None else hits(puzzle, target, 0, 700)[0]
-    assert (client.answers, cheats(table), earlier.of(Lease)) == ([answer], [], [])
+    assert (client.answers, cheats(table), simple.of(Lease)) == ([answer], [], [])
     assert target is not None or client.of(Answer)[0].hashes == 701
 
 
@@ -124,16 +122,6 @@ def test_a_job_beyond_the_limits_is_refused_at_once(request_, reason) -> None:
     assert not table.pool.jobs
 
 
-@pytest.mark.parametrize("words", ["unknown nonce encoding", "no nonce is written"])
-def test_the_refusal_of_an_earlier_pool_is_explained(words: str) -> None:
-    client = Client(Hello("client"), submit(9, puzzle=SLOW), random.Random(0))
-    refusal = Ended("job", f"{words} {PuzzleForm.of(SLOW).nonce!r}")
-    for event in (Started(), Connected(1, "pool:1"), Received(1, refusal)):
-        client.handle(event, 0.0)
-    with pytest.raises(LocalError, match="earlier release, and does not know"):
-        raise_if_failed(client, HostPort("pool", 1))
-
-
 def test_a_function_of_ones_own_is_not_sent() -> None:
     with pytest.raises(LocalError, match="never code"):
         PuzzleForm.of(Puzzle(hash=lambda message: message[:8].ljust(8)))
@@ -147,7 +135,7 @@ def test_a_function_of_ones_own_is_not_sent() -> None:
         {"nonce": "decimal+hash", "function": "SHA256"},
     ],
 )
-def test_a_form_that_earlier_releases_would_misread_is_refused(wrong) -> None:
+def test_a_form_that_a_simple_miner_would_misread_is_refused(wrong) -> None:
     with pytest.raises(LocalError, match=r"must have \+hash"):
         structs.replace(FORM, **wrong).puzzle()
 

@@ -91,7 +91,7 @@ def test_many_submits_at_once_have_an_answer_each_in_their_order() -> None:
     client, jobs = table.client(), [f"job {number}" for number in range(300)]
     for job in jobs:
         client.says(submit(1000, job=job))
-    welcome = Welcome(1.0, "pool", job_version=2, jobs_max=250, requests_max=8192)
+    welcome = Welcome(1.0, "pool", job_version=2, requests_max=8192)
     status, ended = client.of(Status), client.of(Ended)
     assert client.heard == [welcome, *status, *ended]
     assert [answer.job for answer in (*status, *ended)] == jobs

@@ -1,4 +1,4 @@
-"""Jobs with alphabets, other digits and `ends`, also beside programs of earlier releases."""
+"""Jobs with alphabets, other digits and `ends`, also beside miners with a low `puzzle_version`."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from nonsuch.networks.pool.messages import (
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.records import JobClosed, JobOpened
 from nonsuch.networks.pool.relay import Relay
-from nonsuch.networks.pool.scenarios.hash_functions import EarlierMiner
+from nonsuch.networks.pool.scenarios.hash_functions import SimpleMiner
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.nonce import Alphabet, Decimal, Hex, Mask, Raw, SquareDifference
 from nonsuch.work.presets import liteminer
@@ -43,7 +43,7 @@ from tests.networks.pool.table import (
     submit,
 )
 from tests.networks.pool.test_functions import SLOW, add_miner, finish, stored, world_with
-from tests.networks.pool.test_origin import NAMES, FormOfEarlierReleases, up_to_date
+from tests.networks.pool.test_origin import NAMES, FormOfVersion1, up_to_date
 
 COUNT = 1092
 WRITTEN = {
@@ -138,7 +138,7 @@ def test_jobs_of_a_later_release_stay_in_the_journal_and_keep_their_answers() ->
     assert (client.answers, list(table.pool.clients.aside)) == ([7], ["open"])
 
 
-# Earlier releases.
+# Lower values of `puzzle_version`.
 
 widths = st.sampled_from([1, 2, 8, 64])
 characters = st.lists(
@@ -157,7 +157,7 @@ def test_the_template_that_people_see_gives_the_same_nonces(encoding) -> None:
 
 
 def names_known(version: int) -> set[str]:
-    """The values of `nonce` that the releases with this `puzzle_version` accept."""
+    """The values of `nonce` that miners with this `puzzle_version` accept."""
     if version == 1:
         return NAMES
     names = NAMES | {f"hex{width}" for width in range(1, 65)}
@@ -166,7 +166,7 @@ def names_known(version: int) -> set[str]:
 
 
 @pytest.mark.parametrize("version", [1, 2, 3])
-def test_an_earlier_release_refuses_exactly_the_puzzles_above_its_version(version) -> None:
+def test_a_miner_refuses_exactly_the_puzzles_above_its_version(version) -> None:
     first = Decimal(), Raw(4, "big"), SquareDifference(5)
     fourth = Decimal(2), Hex(), Hex(upper=True), Hex(8, upper=True), Alphabet("01", 1, 64)
     needs = {**dict.fromkeys(first, 1), Hex(1): 2, **dict.fromkeys(fourth, 4), Mask(["ab", "0"]): 5}
@@ -174,13 +174,13 @@ def test_an_earlier_release_refuses_exactly_the_puzzles_above_its_version(versio
         puzzle = Puzzle(nonce=nonce, hash=name, origin=origin, backwards=backwards)
         needed = max(needs[nonce], 2 * origin, 3 * (name == "md5"), 4 * backwards)
         sent = msgspec.msgpack.encode(PuzzleForm.of(puzzle))
-        read = msgspec.msgpack.decode(sent, type=FormOfEarlierReleases)
+        read = msgspec.msgpack.decode(sent, type=FormOfVersion1)
         assert (read.nonce in names_known(version)) == (needed <= version), puzzle
         assert version_for(puzzle) == needed
         assert msgspec.msgpack.decode(sent, type=PuzzleForm).puzzle() == puzzle
 
 
-def test_a_pool_refuses_a_mask_that_earlier_releases_could_not_decode() -> None:
+def test_a_pool_refuses_a_mask_whose_characters_are_too_long() -> None:
     with pytest.raises(LocalError, match="a mask of at most 256 characters, and this one has 320"):
         PuzzleForm.of(Puzzle(nonce=Mask(["abc", "012"] * 32)))
 
@@ -196,19 +196,19 @@ def test_a_job_that_no_miner_knows_says_why_it_waits(change, version) -> None:
     assert "LiteMiner" in client.of(Status)[-1].why
     earlier.says(Hello("miner", puzzle_version=version))
     client.says(Watch("job"))
-    assert "earlier releases" in client.of(Status)[-1].why
+    assert "version does not know" in client.of(Status)[-1].why
     table.finish(up_to_date(table, "today"))
     assert (len(client.answers), blind.of(Lease), earlier.of(Lease)) == (1, [], [])
 
 
-def test_a_relay_of_earlier_miners_declines_the_job_until_a_new_miner_comes() -> None:
+def test_a_relay_of_simple_miners_declines_the_job_until_a_new_miner_comes() -> None:
     world = world_with(submit(20_000, puzzle=replace(PUZZLE, nonce=Hex())))
     relay = Relay(PoolSettings(), Hello("miner", name="relay"), world.new_rng())
     world.add("relay", lambda: relay, listens=True, dials="pool", hash_rate=1000)
-    earlier = EarlierMiner(Miner(Hello("miner"), world.new_rng()))
+    earlier = SimpleMiner(Miner(Hello("miner"), world.new_rng()))
     world.add("earlier", lambda: earlier, dials="relay", hash_rate=1000)
     world.run(3)
-    assert "earlier releases" in world.core("job").status.why
+    assert "version does not know" in world.core("job").status.why
     add_miner(world, "today", dials="relay")
     assert world.run_until(lambda: world.core("job").answer is not None, 60)
 

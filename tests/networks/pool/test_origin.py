@@ -1,4 +1,4 @@
-"""Jobs with an origin: exact answers, also beside miners and pools of earlier releases."""
+"""Jobs with an origin: exact answers, also beside miners whose `puzzle_version` is 1."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ HIGHEST = replace(PUZZLE, highest=True)
 HASHES = [PUZZLE.prove(nonce).hexdigest for nonce in range(LAST + 1)]
 
 
-class FormOfEarlierReleases(msgspec.Struct, array_like=True):
+class FormOfVersion1(msgspec.Struct, array_like=True):
     """They decode this, ignore further fields, and refuse a `nonce` that is not in `NAMES`."""
 
     prefix: bytes
@@ -66,7 +66,7 @@ def test_the_answer_is_exact_and_audits_accuse_no_honest_miner(question, answer)
 
 
 @pytest.mark.parametrize("puzzle", [PUZZLE.begins("beef")[0], replace(PUZZLE, nonce=Hex(4))])
-def test_a_miner_of_an_earlier_release_gets_only_the_jobs_that_it_understands(puzzle) -> None:
+def test_a_simple_miner_gets_only_the_jobs_that_it_understands(puzzle) -> None:
     table = Table(THOROUGH)
     client, earlier = table.client(), table.miner("earlier")
     client.says(submit(LAST, puzzle=puzzle, job="new"))
@@ -80,10 +80,10 @@ def test_a_miner_of_an_earlier_release_gets_only_the_jobs_that_it_understands(pu
     assert earlier.closed is None
 
 
-def test_earlier_releases_refuse_an_origin_and_understand_a_puzzle_without_one() -> None:
+def test_simple_miners_refuse_an_origin_and_understand_a_puzzle_without_one() -> None:
     def name_read(puzzle: Puzzle) -> str:
         sent = msgspec.msgpack.encode(PuzzleForm.of(puzzle))
-        return msgspec.msgpack.decode(sent, type=FormOfEarlierReleases).nonce
+        return msgspec.msgpack.decode(sent, type=FormOfVersion1).nonce
 
     assert name_read(PUZZLE) in NAMES
     assert name_read(PUZZLE.begins("1")[0]) not in NAMES
@@ -91,7 +91,7 @@ def test_earlier_releases_refuse_an_origin_and_understand_a_puzzle_without_one()
 
 
 @pytest.mark.parametrize("wrong", [{"nonce": "decimal+origin"}, {"origin": b"\1"}])
-def test_a_form_that_earlier_releases_would_misread_is_refused(wrong) -> None:
+def test_a_form_that_a_simple_miner_would_misread_is_refused(wrong) -> None:
     with pytest.raises(LocalError, match=r"must end in \+origin"):
         msgspec.structs.replace(FORM, **wrong).puzzle()
 
@@ -102,7 +102,7 @@ def test_a_job_for_the_highest_hash_waits_for_a_miner_that_knows_it() -> None:
     earlier.says(Hello("miner", name="earlier", puzzle_version=5))
     client.says(submit(LAST, puzzle=HIGHEST))
     assert not earlier.leases
-    assert "earlier releases" in client.of(Status)[-1].why
+    assert "version does not know" in client.of(Status)[-1].why
     assert table.pool.statistics(table.now).jobs_described[0].wanted == "the highest hash"
 
 

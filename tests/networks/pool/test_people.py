@@ -63,7 +63,7 @@ def test_whose_a_job_is_survives_a_crash_of_the_pool() -> None:
     assert again.statistics.jobs == 0
 
 
-def test_a_client_of_an_earlier_version_cancels_with_the_token_as_before() -> None:
+def test_a_client_without_a_person_cancels_with_the_token() -> None:
     table = Table(PoolSettings(token=TOKEN))
     one, other = table.connects(), table.connects()
     for seat in (one, other):

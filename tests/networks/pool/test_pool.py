@@ -67,7 +67,7 @@ def test_a_job_from_beginning_to_end() -> None:
     pool = Pool(PoolSettings(audit_fraction=0, shard_nonces=600), random.Random(0))
     assert pool.handle(Started(), 0.0) == [Persist("pool", Life(1), replaces=True)]
     pool.handle(Connected(1, "client:1"), 0.0)
-    welcome = Welcome(1.0, "pool", job_version=2, jobs_max=250, requests_max=8192)
+    welcome = Welcome(1.0, "pool", job_version=2, requests_max=8192)
     assert pool.handle(Received(1, Hello("client")), 0.0) == [Send(1, welcome)]
     opened = JobOpened("job", FORM, 0, 1000, None, owner="client")
     # The job is on disk before the client hears of it. Its last nonce is hashed, not shown.

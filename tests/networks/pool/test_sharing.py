@@ -10,7 +10,7 @@ import pytest
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.job_tracker import Decided
 from nonsuch.networks.pool.messages import Ask, Hello, Report, Schedule, Watch
-from nonsuch.networks.pool.scenarios.hash_functions import EarlierMiner
+from nonsuch.networks.pool.scenarios.hash_functions import SimpleMiner
 from nonsuch.networks.pool.server import stragglers
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
@@ -20,7 +20,7 @@ from tests.networks.pool.table import PUZZLE, THOROUGH, Table, lowest, submit
 from tests.networks.pool.test_fairness import ENDLESS, RATE, Network
 from tests.networks.pool.users import User
 
-MINERS = {"express": lambda core: core, "earlier": EarlierMiner}
+MINERS = {"express": lambda core: core, "simple": SimpleMiner}
 
 
 def pool_of(miners=2, kind="express", **more):

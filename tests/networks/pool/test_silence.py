@@ -76,7 +76,7 @@ def test_a_miner_that_is_silent_at_work_is_shown_and_its_rate_does_not_count() -
 @pytest.mark.parametrize(
     ("wants_answers", "wire", "seconds"),
     [(True, "nonsuch", 7.0), (False, "nonsuch", 18.0), (False, LITEMINER, math.inf)],
-    ids=["new", "earlier version", "LiteMiner"],
+    ids=["wants answers", "wants none", "LiteMiner"],
 )
 def test_an_idle_miner_is_silent_when_its_own_beat_is_late(
     wants_answers: bool, wire: str, seconds: float
@@ -156,7 +156,7 @@ def test_a_pool_that_is_always_late_finds_silent_miners_too() -> None:
 # The pool answers beats.
 
 
-def test_an_idle_miner_hears_an_answer_to_each_beat_and_an_earlier_version_hears_none() -> None:
+def test_an_idle_miner_hears_an_answer_to_each_beat_only_if_it_wants_answers() -> None:
     table = Table()
     new, earlier = newcomer(table), table.miner()
     assert new.heard == [Welcome(1.0, "pool", 5.0)]
@@ -261,7 +261,9 @@ def test_an_idle_miner_beats_often_enough_for_the_answers_that_it_was_promised()
     [("nonsuch", (Welcome(1.0, "pool"),)), (LITEMINER, ())],
     ids=["ours", "LiteMiner"],
 )
-def test_an_earlier_pool_may_be_silent(wire: str, heard: tuple[object, ...]) -> None:
+def test_a_pool_that_promises_no_answers_may_be_silent(
+    wire: str, heard: tuple[object, ...]
+) -> None:
     node = miner()
     node.connects(*heard, wire=wire)
     assert node.until(Close) == []
@@ -296,8 +298,8 @@ def test_a_miner_that_stood_still_itself_first_hears_what_the_pool_has_said() ->
 # A class in a simulated network.
 
 
-class Earlier:
-    """A miner of an earlier version: it says nothing of answers, and does not know them."""
+class SimpleMiner:
+    """A simple miner: it says nothing of answers, and does not know them."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
@@ -333,7 +335,7 @@ def lesson(miners: int, *, earlier: bool = False) -> World:
 
     def core() -> Core:
         made = Miner(Hello("miner", name="lab-pc", rate=100.0), world.new_rng())
-        return Earlier(made) if earlier else made
+        return SimpleMiner(made) if earlier else made
 
     for number in range(miners):
         world.add(f"m{number}", core, hash_rate=100, dials="pool")
@@ -369,7 +371,7 @@ def test_seven_of_twelve_cables_are_pulled_for_a_while() -> None:
     }
 
 
-def test_miners_of_an_earlier_version_work_for_this_pool() -> None:
+def test_miners_that_want_no_answers_work_for_this_pool() -> None:
     world = lesson(3, earlier=True)
     now = pool_of(world).statistics(20.0)
     assert (now.miners, now.miners_silent, now.miners_idle) == (3, 0, 0)

@@ -149,23 +149,6 @@ def test_a_job_that_was_cancelled_while_its_client_was_away_does_not_begin_again
     assert network.statistics.jobs == 0
 
 
-def test_a_pool_of_an_earlier_release_gets_no_request_that_it_would_misread(monkeypatch):
-    def earlier(welcome, **fields):
-        return welcome if "job_version" in fields else msgspec.structs.replace(welcome, **fields)
-
-    monkeypatch.setattr("nonsuch.networks.pool.pool.replace", earlier)
-    network = pool_of(1)
-    anna = User(network, "anna")
-    network.runs(1)
-    anna.submits("several", target=EASY, count=2)
-    anna.submits("plain", 2000)
-    anna.asks(Schedule("plain", paused=True))
-    several, plain = anna.waits_for("several", "plain")
-    assert "earlier release, and cannot find several proofs" in several.reason
-    assert "cannot pause" in anna.of(Decided)[0].reason
-    assert (plain.nonce, network.statistics.jobs_accepted) == (lowest(PUZZLE, 0, 2000), 1)
-
-
 def test_a_client_that_leaves_after_an_outage_withdraws_the_jobs_that_it_has_given_up():
     network = pool_of(0)
     anna = User(network, "anna", outage_seconds=4)
@@ -290,7 +273,7 @@ def test_each_client_gets_some_reports_in_a_round_but_not_too_many(monkeypatch):
 # Several proofs in one job.
 
 
-@pytest.mark.parametrize(("kind", "relays"), [("express", 0), ("earlier", 0), ("express", 1)])
+@pytest.mark.parametrize(("kind", "relays"), [("express", 0), ("simple", 0), ("express", 1)])
 def test_one_job_finds_several_proofs_with_little_needless_work(kind, relays):
     network = pool_of(3, kind, relays=relays)
     anna = User(network, "anna")

@@ -7,7 +7,7 @@ knows how often the other one must send something:
 |---|---|---|
 | miner | holds leases | `BEATS_A_LEASE` beats in each `lease_seconds` |
 | miner that wants answers | holds none | a beat for each answer that the pool has promised |
-| miner of an earlier version | holds none | a beat every `IDLE_BEAT_SECONDS` |
+| miner that wants none | holds none | a beat every `IDLE_BEAT_SECONDS` |
 | LiteMiner miner | holds none | nothing: its silence means nothing |
 | pool, to a miner that wants answers | always | a lease or an answer, every `answer_seconds` |
 | pool, to a client that waits | always | a progress report, twice a second |

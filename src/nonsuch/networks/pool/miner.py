@@ -290,7 +290,7 @@ class Miner(Caller):
         self.link.hello = replace(self.link.hello, known_as=self.known_as)
         self._beat_seconds = max(BEAT_SECONDS_MIN, min(welcome.beat_seconds, IDLE_BEAT_SECONDS))
         promised = welcome.answer_seconds
-        # An earlier version promises nothing: its silence means nothing.
+        # If the pool promises no answers, its silence means nothing.
         answer_seconds = max(heartbeats.ANSWER_SECONDS_MIN, promised) if promised > 0 else 0.0
         self.link.expect_every(answer_seconds or math.inf)
         self._idle_beat_seconds = heartbeats.idle_beat_seconds(answer_seconds)

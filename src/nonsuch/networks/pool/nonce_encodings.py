@@ -2,8 +2,8 @@
 
     decimal  decimal6    hex  hex8  HEX  HEX8    alphabet4-6  mask    big4  little8    square
 
-Every release refuses a name that it does not know. So a new encoding gets a new name, and never
-only a new field: earlier releases would ignore that field, and search another puzzle.
+A miner refuses a name that it does not know. So a new encoding gets a new name, and never only a
+new field: a miner could ignore that field, and search another puzzle.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from nonsuch.work.nonce import (
 from nonsuch.work.templates import form_of, mask_of
 
 CHARACTERS_MAX = 256
-"""An alphabet has each byte once at most. Earlier releases cannot decode a longer field."""
+"""An alphabet has each byte once at most."""
 
 
 def name_of(encoding: NonceEncoding) -> str:

@@ -85,8 +85,8 @@ class PoolSettings(Settings, frozen=True):
     """A miner or client must say hello within this time after it has connected."""
 
     idle_seconds: Annotated[float, SECONDS] = 60.0
-    """A connection without messages is closed after this time: four heartbeats of an idle miner of
-    an earlier version."""
+    """A connection without messages is closed after this time: four heartbeats of an idle miner
+    that wants no answers."""
 
     audit_fraction: Annotated[
         float, PART.with_help("Fraction of shards that are audited (searched again)")

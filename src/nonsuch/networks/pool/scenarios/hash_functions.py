@@ -1,7 +1,7 @@
 """A pool with jobs of several hash functions, from a thousand hashes a second down to one.
 
 This is the scenario of the pool or that of relays, with other jobs. Some miners lack the slow
-functions, and some are of an earlier release. The same must hold, but two liars may agree here:
+functions, and some have a low `puzzle_version`. The same must hold, but two liars may agree here:
 with one or two shares in a shard, they often leave out the same. In some runs, jobs also have other
 nonces than decimal ones, rank a hash by its end, or ask for the highest.
 
@@ -72,14 +72,14 @@ class StandIns(Ranks):
         return max(1.0, USUAL_RATE * puzzle.function.seconds)
 
 
-class EarlierMiner(TamperingCore):
-    """A miner of a release that knows only SHA-256, and only decimal and raw nonces."""
+class SimpleMiner(TamperingCore):
+    """A miner that knows only SHA-256, and only decimal and raw nonces."""
 
     def edit(self, send: Send) -> Sequence[Effect]:
         """Say so in the hello."""
         if isinstance(send.message, Hello):
-            earlier = {"puzzle_version": 2, "takes_express": False, "leases_max": LEASES_PLAIN_MAX}
-            return [Send(send.peer, structs.replace(send.message, **earlier))]
+            simple = {"puzzle_version": 2, "takes_express": False, "leases_max": LEASES_PLAIN_MAX}
+            return [Send(send.peer, structs.replace(send.message, **simple))]
         return [send]
 
     def handle(self, event: Event, now: float) -> list[Effect]:
@@ -87,7 +87,7 @@ class EarlierMiner(TamperingCore):
         lease = event.message if isinstance(event, Received) else None
         form = lease.puzzle if isinstance(lease, Lease) else None
         if form is not None and form.nonce not in ("decimal", "little8"):
-            raise Broken(f"a miner of an earlier release got a job with {form.nonce}")
+            raise Broken(f"a miner with a low puzzle_version got a job with {form.nonce}")
         return super().handle(event, now)
 
 
@@ -123,12 +123,12 @@ class HashesScenario(relay.RelayScenario):
         self._add_miner("complete", rng.choice(["pool", *self._relays]))
 
     def _miner_factory(self, name: str, rate: float) -> Callable[[], Core]:
-        kind = self.rng.choice(["earlier", "lacks", "complete", "complete"])
+        kind = self.rng.choice(["simple", "lacks", "complete", "complete"])
         complete = super()._miner_factory(name, rate)
         if "complete" in (name, kind) or name.startswith("liteminer"):
             return complete
-        if kind == "earlier":
-            return lambda: EarlierMiner(complete())
+        if kind == "simple":
+            return lambda: SimpleMiner(complete())
         return lambda: Miner(
             Hello("miner", name=name, rate=rate),
             self.world.new_rng(),

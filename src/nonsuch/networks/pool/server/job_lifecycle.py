@@ -180,7 +180,7 @@ class JobLifecycle(Server[PoolSession]):
     def _ping(self, miner: MinerRecord, job: Job) -> None:
         """Measure an idle miner's lag again, or one pause would keep it from all short jobs.
 
-        It gets a lease of one nonce for which no job waits. Miners of all releases answer that.
+        It gets a lease of one nonce for which no job waits. Every miner answers that.
         """
         is_due = self.now > miner.ping[1] + OVERDUE_FACTOR * miner.speed.distance
         if is_due and miner.evidence and not miner.leases:

@@ -29,8 +29,8 @@ lease of a job that is new to it. A miner with many slots may get many jobs at o
 disconnected if too much stayed unread."""
 
 JOBS_KEPT_MAX = 512
-"""The latest jobs of a miner, whose puzzles it is taken to know. Miners of all releases keep the
-latest 1,024 puzzles, among them those of lost leases."""
+"""The latest jobs of a miner, whose puzzles it is taken to know. A miner keeps the latest 1,024
+puzzles, among them those of lost leases."""
 
 PASSED_MIN = 0.999
 """Audited pieces that add up to this part of a shard count as a shard: float sums are inexact."""

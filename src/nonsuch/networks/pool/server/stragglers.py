@@ -75,7 +75,7 @@ class Stragglers:
                 self._copy_late_express_lease(self._pool.leases[next(iter(job.book.open))])
 
     def _copy_late_express_lease(self, lease: LeaseRecord) -> None:
-        """Copy a late express lease: its miner may be frozen, or a relay of earlier miners."""
+        """Copy a late express lease: its miner may be frozen, or a relay whose miners take none."""
         pool, job = self._pool, lease.job
         copies = len(lease.shard.leases)
         if not lease.is_express or lease.returned_at or copies >= EXPRESS_COPIES_MAX:
