@@ -308,7 +308,7 @@ def test_a_kept_connection_that_is_silent_is_replaced_and_the_repetition_is_repo
     ],
 )
 def test_a_connection_ends_just_before_a_peer_would_refuse(request_, answer, chain_bytes, count):
-    """The first release counts transactions as questions too."""
+    """The client counts transactions as questions too."""
     desk = Bench(PeerClient(request_, random.Random(0), keeps_connection=True))
     for event in Started(), Connected(1, "peer:1"), WELCOME:
         desk.happens(event)

@@ -96,7 +96,7 @@ def test_a_stranger_that_claims_the_node_of_a_peer_does_not_get_its_news_instead
     assert ledger_of(net, "B").tip.height == 2
 
 
-def test_a_peer_whose_heartbeats_are_those_of_an_earlier_release_gets_the_whole_block():
+def test_a_peer_that_takes_no_compact_blocks_gets_the_whole_block():
     net = network("AB")
     beat = net.machines["B"].core._propagation.heartbeat()
     earlier = msgspec.convert(msgspec.to_builtins(beat, builtin_types=[bytes])[:9], type(beat))

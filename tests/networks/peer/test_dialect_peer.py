@@ -22,7 +22,6 @@ from nonsuch.networks.peer.dialects import ledger as records
 from nonsuch.networks.peer.dialects.messages import (
     ANSWER_BYTES_MAX,
     BLOCKS_MAX,
-    KEEPS_TIMES,
     Block,
     Chain,
     CloseConnection,
@@ -515,9 +514,6 @@ def test_our_own_peers_are_sent_all_that_waits_once_for_each_connection(dialect:
     for _ in range(2):
         peer = desk.calls("a")
         (first,) = sent(desk.hears(peer, HeartbeatAnswer(None, desk.blocks, False, True)), peer)
-        if dialect == "pickle":
-            assert first == KEEPS_TIMES
-            first = desk.asked(peer, Verdict(True))
         (second,) = sent(desk.hears(peer, Verdict(True)), peer)
         relayed = [transaction(n) if dialect == "text" else Relayed(*entry(n)) for n in (1, 2)]
         assert [first, second] == relayed

@@ -40,7 +40,7 @@ def test_peers_with_any_heartbeats_stay_connected(first: float, second: float) -
 
 
 @pytest.mark.parametrize(("ours", "theirs"), [(60, 5), (5, 60), (60, 60)])
-def test_one_end_is_enough_because_earlier_releases_only_answer(ours: int, theirs: int) -> None:
+def test_one_end_is_enough_if_the_other_only_answers(ours: int, theirs: int) -> None:
     net = pair({"heartbeat_seconds": ours}, {"heartbeat_seconds": theirs})
     ping = messages.AskBlocks(())
     net.edit = lambda name, send: [] if (name, send.message) == ("b", ping) else [send]

@@ -301,20 +301,19 @@ def done(work):
     return end.value.value
 
 
-def as_earlier_release(_, answer):
+def as_not_held(_, answer):
     if isinstance(answer, messages.PaymentStatus):
-        return msgspec.structs.replace(answer, rival_confirmations=0, is_held=False)
+        return msgspec.structs.replace(answer, is_held=False)
     return answer
 
 
-@pytest.mark.parametrize("edit", [lambda _, answer: answer, as_earlier_release])
-def test_a_rival_has_won_only_with_the_confirmations_that_the_caller_wants(edit):
+def test_a_rival_has_won_only_with_the_confirmations_that_the_caller_wants():
     rivalled = FUNDED.mine(TO_CAROL)
     later = rivalled.mine(pay(ALICE, BOB, 1, 1)), rivalled.mine(pay(ALICE, BOB, 1, 1)).mine()
     for steps, state in ((FUNDED.mine(TO_BOB).grow(2),), "confirmed"), (later, "replaced"):
         desk = Desk(FUNDED)
         desk.accepts(TO_BOB)
-        session = Session(desk, rivalled, *steps, edit=edit)
+        session = Session(desk, rivalled, *steps)
         assert (session.follows(TO_BOB, 3).state, session.steps) == (state, [])
 
 
@@ -326,7 +325,7 @@ def test_a_payee_waits_for_a_payment_on_its_way_and_is_reminded(monkeypatch):
     assert warning.startswith("still waiting: unknown to this peer")
 
 
-@pytest.mark.parametrize(("edit", "count"), [(None, 0), (as_earlier_release, 2)])
+@pytest.mark.parametrize(("edit", "count"), [(None, 0), (as_not_held, 2)])
 def test_a_wallet_repeats_a_payment_only_if_the_peer_does_not_hold_it(edit, count):
     steps = POOR.mine(miner=ALICE), POOR.mine(miner=ALICE).mine(TO_BOB)
     session = Session(Desk(FUNDED.mine(TO_BOB), POOR), None, *steps)

@@ -6,7 +6,6 @@ import pytest
 
 from nonsuch.networks.peer.dialects import ledger as records
 from nonsuch.networks.peer.dialects.messages import (
-    KEEPS_TIMES,
     REQUEST_BYTES_MAX,
     Block,
     Entry,
@@ -82,32 +81,11 @@ def test_the_longest_entry_of_a_neighbour_can_be_relayed() -> None:
     desk = Desk(neighbours=["a"])
     peer, longest = desk.calls("a"), ("tx|abcd1234|" + "😀" * 70, "😀" * 1024)
     heartbeat = HeartbeatAnswer((longest,), desk.blocks, False, True)
-    assert desk.asked(peer, heartbeat) == KEEPS_TIMES
-    desk.hears(peer, Verdict(True))
     relayed = desk.asked(peer, heartbeat)
     assert isinstance(relayed, Relayed)
     data = PickleClientWire().encode(relayed)
     assert len(data) <= REQUEST_BYTES_MAX
     assert PickleServerWire().feed(data) == [relayed]
-
-
-def test_a_neighbour_of_an_earlier_release_gets_texts_and_doubles_no_payment() -> None:
-    """It dates each text itself, shows it in its pool, and sends it back to each neighbour."""
-    desk = Desk(neighbours=["a"])
-    peer, caller = desk.calls("a"), desk.called()
-    desk.says(0)
-    desk.hears(caller, Heartbeat())
-    pool = tuple((transaction(number).text, "2023-11-14 22:13:25.000000") for number in (0, 1))
-    heartbeat = HeartbeatAnswer(pool, desk.blocks, False, True)
-    assert sent(desk.hears(peer, heartbeat), peer) == [KEEPS_TIMES]
-    assert desk.asked(peer, Verdict(False)) == COFFEE
-    desk.hears(peer, heartbeat)
-    for number in (0, 1, 2):
-        desk.asked(caller, transaction(number))
-    assert [text for text, _ in desk.peer.waiting] == [transaction(n).text for n in (0, 1, 2)]
-    assert desk.asked(desk.called(), COFFEE) == Verdict(True)  # A client still pays twice.
-    assert len(desk.peer.waiting) == 4
-    assert desk.asked(desk.called(), KEEPS_TIMES) == Verdict(False)
 
 
 def test_equal_payments_wait_again_unless_the_new_branch_has_exactly_them() -> None:

@@ -155,7 +155,7 @@ class Refused(_Message, frozen=True, tag="refused"):
 class Heartbeat(_Message, frozen=True, tag="beat"):
     """My best chain, a digest of the keys in my mempool, and my clock.
 
-    The clock is in Unix seconds; 0 in heartbeats of earlier versions. I listen at `address`; the
+    The clock is in Unix seconds; 0 means that it is not known. I listen at `address`; the
     host 0.0.0.0 or :: means the one that you see. A peer that `discovers` wants `Addresses`,
     and one that `takes_compact` can read `CompactBlock`.
     """

@@ -222,7 +222,7 @@ class Peer(SharedState):
         if session.may_ask(self.now, shown_bytes, is_transaction=is_transaction):
             accepted_before = self.counts["accepted"]
             self._answer_request(session.number, message, session.address)
-            # A wallet of 0.4.0 asks for its account before each payment, all on one connection.
+            # A wallet asks for its account before each payment, perhaps all on one connection.
             session.questions.refund(self.counts["accepted"] - accepted_before)
         else:
             self.counts["refused"] += is_transaction

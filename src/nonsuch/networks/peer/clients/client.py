@@ -48,7 +48,7 @@ STOP_ATTEMPTS = 50
 """A peer that takes this many connections after `cc` has not stopped."""
 
 REQUESTS_MAX = 200
-"""Requests on one connection: every release answers this many at once."""
+"""Requests on one connection: a peer answers this many at once."""
 
 CHAIN_REQUESTS_MAX = 16
 """Those of them that ask for blocks: a peer sends 4 MiB at once, and 260,000 bytes in an answer."""

@@ -138,7 +138,7 @@ class ClientSession(ABC):
         self.is_sent = verdict.accepted or was_sent or self.is_repeated
         if not verdict.accepted:
             return PaymentStatus("dropped", payment.data, reason=verdict.reason)
-        if verdict.reason:  # An earlier release has no other way to warn of its clock.
+        if verdict.reason:  # The peer may warn of its clock.
             self._note_health(verdict.reason)
         return PaymentStatus("waiting", payment.data, health=self._health)
 
@@ -153,10 +153,6 @@ class ClientSession(ABC):
         self._note_health(status.health)
         if payment and status.state in ("unknown", "replaced") and payment != self._verified:
             await self._check_network(payment)
-        replaced = _payment_in(status) if status.state == "replaced" else None
-        if replaced and not status.rival_confirmations:  # An earlier release does not count.
-            count = _rival_confirmations(replaced, await self.account(replaced.payer))
-            return msgspec.structs.replace(status, rival_confirmations=count)
         return msgspec.structs.replace(status, payment=payment or status.payment)
 
     async def _check_network(self, data: bytes) -> None:
@@ -220,17 +216,6 @@ def wait_text(status: PaymentStatus) -> str:
     """Why a transaction is not decided yet."""
     advice = status.health or NO_BLOCKS * (status.state not in ("dropped", "unknown"))
     return f"{state_text(status)}; {advice}" if advice else state_text(status)
-
-
-def _rival_confirmations(payment: Payment, account: Account) -> int:
-    """Those of the listed rival. If it is not listed, it is older than all that are."""
-    count = 1
-    for status in account.payments:
-        if status.confirmations and (listed := _payment_in(status)):
-            count = status.confirmations
-            if (listed.payer, listed.sequence) == (payment.payer, payment.sequence):
-                break
-    return count
 
 
 def _check_covered(payment: Payment, account: Account) -> None:

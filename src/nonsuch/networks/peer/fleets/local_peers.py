@@ -52,7 +52,7 @@ SYNC_SECONDS = 60.0
 
 
 class RivalPayments(LocalError, TimeoutError):
-    """`sync` cannot end. Programs of earlier releases expect the `TimeoutError`."""
+    """`sync` cannot end, however long it waits."""
 
 
 @runtime_checkable

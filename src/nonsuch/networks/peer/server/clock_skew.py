@@ -14,7 +14,7 @@ the true chain. So the peer only sets them aside until their time comes (`propag
 if the clocks of other machines confirm its own. Peers on one machine have one clock, which proves
 nothing: without other machines, the peer first waits for the clock to be set.
 
-Peers of earlier versions do not send their time. If a block of such a peer is refused as too new,
+A peer need not send its time. If a block of such a peer is refused as too new,
 its timestamp counts as the peer's time until the connection ends.
 """
 

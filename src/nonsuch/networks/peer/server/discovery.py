@@ -1,9 +1,9 @@
 """`--discover`: which addresses a peer learns, passes on, keeps and calls.
 
 A heartbeat says where its sender listens, and whether it discovers. Only a peer that discovers is
-sent `Addresses`, so a peer of an earlier release never gets this message. It passes on only
-addresses that it has reached itself; therefore it calls each caller back once. A peer that does not
-discover may not call, so it passes on the addresses of the peers that are connected to it.
+sent `Addresses`. It passes on only addresses that it has reached itself; therefore it calls each
+caller back once. A peer that does not discover may not call, so it passes on the addresses of the
+peers that are connected to it.
 
 **Islands.** During a partition, each side fills its connections with its own peers. So a peer that
 has enough connections still makes a new one from time to time, and then ends an old one.

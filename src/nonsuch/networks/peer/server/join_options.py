@@ -32,7 +32,7 @@ def objection_to(hello: messages.Hello, terms: Terms, settings: PeerSettings) ->
         words = "{} version {}, {} rule".format
         return f"this peer speaks {words(*ours)}, not {words(*theirs)}"
     if hello.role == "peer" and hello.network != terms.genesis.id:
-        # Peers of earlier releases read no parameters, and show only this text.
+        # A peer that does not read the parameters shows only this text.
         options = options_for(parameters_of(settings), PeerSettings())
         rules = options or "the default --network and --target"
         return f"this peer belongs to another network: it runs with {rules}"

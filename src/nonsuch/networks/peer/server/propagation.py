@@ -13,7 +13,7 @@ gets the others. The digest does not show held payments, so a peer that holds so
 their cancellations.
 
 Peers may have different heartbeats. If one end is quiet for too long, a peer asks for no blocks.
-Every release answers this *ping*, so both ends hear each other.
+Every peer answers this *ping*, so both ends hear each other.
 
 Only the client that submits a transaction or a proof must wait for the disk. Events are reported to
 people before that.

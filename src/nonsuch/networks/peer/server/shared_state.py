@@ -61,7 +61,7 @@ HEARTBEAT_SECONDS_MIN = 0.1
 """Shortest time between two heartbeats. In a dialect, more would exceed the rate of requests."""
 
 QUIET_SECONDS_MAX = 10.0
-"""Longest time without a message to a peer: a third of the silence that every release allows."""
+"""Longest time without a message to a peer: a third of the silence that is allowed by default."""
 
 REFUSAL_COST = 1
 """What a client's request above these rates costs: after a thousand the connection ends."""
@@ -122,7 +122,6 @@ class PeerSession(core.Session, eq=False, kw_only=True):
     questions: Budget = _budget_field(QUESTIONS_RATE, QUESTIONS_BURST)
     shown: Budget = _budget_field(SHOWN_RATE, SHOWN_BURST)
     nonsuch: bool = False
-    keeps_times: bool | None = None
     is_asked: bool = False
     tip: dialect.Block | None = None
     mempool_at: float | None = None
