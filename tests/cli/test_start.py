@@ -160,28 +160,6 @@ def test_every_public_name_is_there():
         _ = nonsuch.lowest
 
 
-RELEASED_MODULES = (
-    "errors version basics basics.numerals work work.goals work.hashcash work.hashes work.headers"
-    " work.json_text work.namechain work.nonce work.nostr work.pickles work.presets work.puzzle"
-    " work.ranges work.target work.templates"
-)
-
-
-def test_modules_that_releases_had_as_attributes_are_imported_at_their_first_use():
-    story = f"""
-import operator, sys, types
-for path in {RELEASED_MODULES.split()}:
-    for name in [name for name in sys.modules if name.startswith("nonsuch")]:
-        del sys.modules[name]  # One module must not depend on the import of another.
-    import nonsuch
-    assert "nonsuch.work" not in sys.modules
-    assert isinstance(operator.attrgetter(path)(nonsuch), types.ModuleType)
-"""
-    subprocess.run([sys.executable, "-c", story], timeout=100, check=True)
-    assert nonsuch.work.presets is nonsuch.presets
-    assert not any(hasattr(nonsuch.work, name) for name in ("nothing", "no.thing", "__pycache__"))
-
-
 def test_the_function_search_is_not_hidden_by_the_package_of_that_name():
     search = "nonsuch.search(nonsuch.Puzzle(), range(9), nonsuch.Lowest())"
     story = f"import nonsuch, nonsuch.search.halt; {search}"

@@ -208,16 +208,13 @@ def test_other_miners_are_named_in_each_way_that_programs_have_them() -> None:
         Miner(host, 5000, [(host, 70_000)])
 
 
-def test_arguments_have_the_handout_s_names_and_the_earlier_ones() -> None:
+def test_arguments_have_the_handout_s_names() -> None:
     genesis = Block(data=b"genesis", previous=bytes(32))
     one, two = (Block(data, genesis.hash()) for data in (b"one", b"two"))
-    assert Block.decode(b=one.encode()) == Block.decode(datagram=one.encode()) == one
+    assert Block.decode(b=one.encode()) == one
     kept = BlockChain(genesis_block=genesis)
-    assert (kept.append(new_block=one), kept.append(block=two)) == (one, two)
+    assert (kept.append(new_block=one), kept.append(two)) == (one, two)
     Miner(host="127.0.0.1", port=5000, miners=[], genesis=False).broadcast(block=one)
-    for wrong in (kept.append, lambda: kept.append(one, new_block=two), Block.decode):
-        with pytest.raises(TypeError, match="once"):
-            wrong()
 
 
 # The handout's step "Concurrency".

@@ -21,8 +21,8 @@ PROBE = bytes.fromhex("0000000c 92 a570726f6265 a40d0a0d0a")
 PLAINTEXT = bytes.fromhex("0000000b 91 a9706c61696e74657874")
 HELLO = framed(Hello("miner", token=TOKEN))
 
-EARLIER_REFUSAL = framed(["refused", "no message: Invalid value 'probe' - at `$[0]`", False])
-"""The answer of the first release's pool."""
+PROBE_REFUSED = framed(["refused", "no message: Invalid value 'probe' - at `$[0]`", False])
+"""The answer of a server that does not know the probe."""
 
 SILENCE = None
 
@@ -78,8 +78,8 @@ async def test_the_token_follows_the_servers_answer_on_the_same_connection() -> 
         assert await visit.heard.get() == PROBE + HELLO
 
 
-async def test_a_server_of_an_earlier_release_gets_the_token_on_a_second_connection() -> None:
-    async with visited(EARLIER_REFUSAL, SILENCE) as visit:
+async def test_a_server_that_refuses_the_probe_gets_the_token_on_a_second_connection() -> None:
+    async with visited(PROBE_REFUSED, SILENCE) as visit:
         assert {await visit.heard.get(), await visit.heard.get()} == {PROBE, HELLO}
         assert visit.failures.empty()
 
@@ -111,7 +111,7 @@ async def test_silence_never_gets_the_token(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 @pytest.mark.parametrize(
-    "before", [[PLAINTEXT], [EARLIER_REFUSAL, SILENCE]], ids=["now", "earlier"]
+    "before", [[PLAINTEXT], [PROBE_REFUSED, SILENCE]], ids=["plaintext", "refused"]
 )
 async def test_a_server_that_comes_back_with_tls_is_asked_again(before: list[bytes]) -> None:
     async with visited(*before, TLS_ALERT) as visit:

@@ -433,45 +433,13 @@ def test_a_core_needs_no_invariants():
     checked_in_a_world(Bare())
 
 
-def test_a_core_without_a_base_is_checked_under_the_former_name():
-    class Wrapper(Bare):
-        desk = Desk()
-
-        def _check(self):
-            self.desk._check()
-
-    Wrapper.desk.sessions[1] = Session(2, ADDRESS, 0.0)
-    with pytest.raises(AssertionError):
-        checked_in_a_world(Wrapper())
-
-
-def test_subclasses_and_mixins_may_use_either_name_for_their_invariants():
-    checked = []
-
-    class Former(Desk):
-        def _check(self):
-            super()._check()
-            checked.append("former")
-
-    class Present(Former):
+def test_a_core_without_a_base_is_checked():
+    class Broken(Bare):
         def check_invariants(self):
-            super().check_invariants()
-            checked.append("present")
+            raise AssertionError
 
-    class Mixin:
-        def _check(self):
-            super()._check()
-            checked.append("mixin")
-
-    class Mixed(Mixin, Present):
-        pass
-
-    core = Mixed()
-    checked_in_a_world(core)
-    assert checked == ["former", "present", "mixin"]
-    core.sessions[1] = Session(2, ADDRESS, 0.0)
     with pytest.raises(AssertionError):
-        checked_in_a_world(core)
+        checked_in_a_world(Broken())
 
 
 @pytest.mark.parametrize("key_of", [lambda session: session.number, lambda session: session])

@@ -24,9 +24,8 @@ RELEASED = {
     "study/experiment.py": {"told"},
     "study/runner.py": {"told"},
     "study/web/rows.py": {"places"},
-    "web/pictures/board.py": {"tell", "tell_caught", "tell_frequent", "tell_moved", "tell_of"},
 }
-"""The exceptions, by file: programs and pages of earlier releases use these names."""
+"""The exceptions, by file: users' programs and pages use these names."""
 
 
 def vague_names(source):

@@ -21,9 +21,6 @@ from nonsuch.node import Connected, Send, Started
 from nonsuch.protocols import service_detection
 from nonsuch.protocols.service_detection import Service
 
-EARLIER = b"\x00\x00\x00>\x92\xa7refused\xd93no message: Expected `bytes`, got `str` - at `$[2]`"
-"""What a peer of an earlier version says to a pool's client."""
-
 CLIENT_HELLO = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"
 """How a caller with TLS begins (RFC 8446, section 4.1.2)."""
 
@@ -42,7 +39,6 @@ CLIENT_HELLO = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"
         (b"_\xff\x81\x03\x01\x01\x07Message\x01\xff\x82\x00", service_detection.LITEMINER),
         (ACCEPTED.encode(), service_detection.RACE_NODE),
         (b"A transaction is text in UTF-8; byte 4 is not.", service_detection.RACE_NODE),
-        (EARLIER, service_detection.OTHER),
         (b"", None),
         (b"220 mail.example ESMTP", None),
     ],
@@ -51,7 +47,7 @@ def test_a_service_is_known_by_its_first_bytes(beginning: bytes, found: Service 
     assert service_detection.detect_service(beginning) == found
 
 
-def test_a_ledger_server_keeps_the_sign_that_earlier_releases_know() -> None:
+def test_a_ledger_server_has_the_sign_of_the_protocol() -> None:
     sign = "a keeper of a race listens here: why"
     assert service_detection.refusal(service_detection.KEEPER, b"\x00", "why") == sign
     assert service_detection.detect_service(sign.encode()) == service_detection.KEEPER

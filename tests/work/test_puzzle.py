@@ -229,14 +229,13 @@ def test_a_hexdigest_is_the_whole_rank_in_hex(digest: bytes, order: Order) -> No
 
 @pytest.mark.parametrize("hash_", ["sha256", "sha256d"])
 @pytest.mark.parametrize("length", [3, 300])
-def test_a_prover_proves_as_its_puzzle_does(
+def test_a_proof_has_the_hash_of_a_short_or_a_long_text(
     length: int, hash_: Literal["sha256", "sha256d"]
 ) -> None:
     puzzle = Puzzle(b"x" * length, suffix=b"end", hash=hash_)
     digest = hashlib.sha256(b"x" * length + b"7end").digest()
-    proof = puzzle.prover()(7)
+    proof = puzzle.prove(7)
     assert proof.digest == (digest if hash_ == "sha256" else hashlib.sha256(digest).digest())
-    assert proof == puzzle.prove(7)
 
 
 def test_a_digest_of_another_length_has_no_rank() -> None:

@@ -1,8 +1,8 @@
 """How a client learns that a server speaks without TLS, before it sends a token.
 
 The client sends a `Probe`, which has no secret. A pool or a ledger server without TLS answers
-`Plaintext`, and waits for the hello. One of an earlier release refuses the probe with a frame and
-hangs up, which says the same. A server with TLS sends no frame.
+`Plaintext`, and waits for the hello. Another server may refuse the probe with a frame and hang
+up, which says the same. A server with TLS sends no frame.
 """
 
 from __future__ import annotations

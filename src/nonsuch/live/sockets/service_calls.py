@@ -44,7 +44,7 @@ REACHED_MAX = 4096
 """Addresses that are remembered as right. A peer with `--discover` may call any number of them."""
 
 PROBE_SECONDS = 2 * DIAL_SECONDS
-"""How long a probe may take, with a second connection if the server is of an earlier release."""
+"""How long a probe may take, with a second connection if the server refuses the probe."""
 
 
 class OtherService(LocalError):

@@ -7,8 +7,8 @@ others need `previous`. So both names are written, unless the caller chooses one
 read.
 
 Over a connection, a line has the text of a datagram, or a message of `sync.py` with the field
-`type`. Earlier releases end a connection at any line that is no block. So `Hello` is a tab as the
-connection's first byte: they read it as white space before the next block.
+`type`. `Hello` is a tab as the connection's first byte: a miner that knows only blocks reads it as
+white space before the next block.
 """
 
 from __future__ import annotations

@@ -5,8 +5,8 @@ equal names in the order in which their people come: `lab-pc`, `lab-pc (2)`, `la
 statistics, ledgers and dashboards use these names.
 
 A person is known by a text that others do not have. The server keeps a person's name for it, until
-`ABSENT_MAX` others have left after it. Programs of earlier versions have no such text, and some
-containers have another one after each start: these are known by their hosts.
+`ABSENT_MAX` others have left after it. A program may send no such text, and some containers have
+another one after each start: these are known by their hosts.
 """
 
 from __future__ import annotations
