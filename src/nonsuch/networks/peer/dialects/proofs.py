@@ -17,7 +17,8 @@ from nonsuch.networks.peer.dialects.ledger import PROOF_SUBJECT, NextProof
 from nonsuch.networks.peer.dialects.messages import Block
 from nonsuch.networks.peer.dialects.proof_mistakes import explain_proofs
 from nonsuch.networks.peer.original import PROOFS_MAX, proves
-from nonsuch.networks.peer.server.shared_state import BasePeer, PeerSession
+from nonsuch.networks.peer.server.shared_state import BasePeer
+from nonsuch.networks.peer.dialects.session import DialectSession
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.support.basics.token_buckets import Reports
 from nonsuch.work import presets
@@ -33,7 +34,7 @@ class Proofs:
     `has_miner` is set once a client has offered a valid proof.
     """
 
-    def __init__(self, peer: BasePeer) -> None:
+    def __init__(self, peer: BasePeer[DialectSession]) -> None:
         self._peer = peer
         self._kept: NextProof | None = None
         self.has_miner = False
@@ -59,7 +60,7 @@ class Proofs:
         self.has_miner |= is_valid
         return is_valid and self.kept_proof(last) is None
 
-    def explain(self, session: PeerSession, blocks: Sequence[Block], proof: int) -> None:
+    def explain(self, session: DialectSession, blocks: Sequence[Block], proof: int) -> None:
         """Report the mistake behind a refused proof, if one is sure.
 
         Only a proof that could be reported is examined, so clients cannot cause many hashes.

@@ -27,7 +27,8 @@ from nonsuch.networks.peer.dialects.messages import Entry
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.dialects.transaction_identity import key_of, shown_date
 from nonsuch.networks.peer.server.clock_skew import FAR_SECONDS, format_span
-from nonsuch.networks.peer.server.shared_state import BasePeer, PeerSession
+from nonsuch.networks.peer.server.shared_state import BasePeer
+from nonsuch.networks.peer.dialects.session import DialectSession
 from nonsuch.support.basics.token_buckets import Reports
 
 STEP = timedelta(microseconds=1)
@@ -47,7 +48,7 @@ class Timestamps:
     it is known. `_seen` has the dates that waiting transactions have at neighbours, by key.
     """
 
-    def __init__(self, peer: BasePeer, zone: tzinfo | None, dialect: str) -> None:
+    def __init__(self, peer: BasePeer[DialectSession], zone: tzinfo | None, dialect: str) -> None:
         self._peer = peer
         self._zone = zone
         self._dialect = dialect
@@ -86,7 +87,7 @@ class Timestamps:
 
     # Dates of neighbours.
 
-    def on_date(self, session: PeerSession, date: str, since: float | None = None) -> None:
+    def on_date(self, session: DialectSession, date: str, since: float | None = None) -> None:
         """Take a date that is new to us. It should not be before `since`, if that is given."""
         unix = self._parse_date(date)
         if unix is None:
@@ -100,7 +101,7 @@ class Timestamps:
         if ahead > FAR_SECONDS:
             self._emit_clocks_differ(session, ahead)
 
-    def on_entry(self, session: PeerSession, entry: Entry, *, is_new: bool) -> None:
+    def on_entry(self, session: DialectSession, entry: Entry, *, is_new: bool) -> None:
         """A neighbour has shown a transaction that waits there and here."""
         key, date = key_of(entry, self._dialect), shown_date(entry[1])
         if is_new:
@@ -108,12 +109,12 @@ class Timestamps:
         if not (session.nonsuch and self.is_alone):  # Only third-party peers go by these dates.
             self._seen[key] = max(date, self._seen.get(key, ""))
 
-    def on_mempool(self, session: PeerSession, waiting: Container[str]) -> None:
+    def on_mempool(self, session: DialectSession, waiting: Container[str]) -> None:
         """A neighbour has shown all that waits there; `waiting` is what waits here."""
         session.mempool_at = self._peer.now
         self._seen = {key: date for key, date in self._seen.items() if key in waiting}
 
-    def _emit_clocks_differ(self, session: PeerSession, ahead: float) -> None:
+    def _emit_clocks_differ(self, session: DialectSession, ahead: float) -> None:
         if not self._reports.is_news(self._peer.now, session.known_address):
             return
         where = f"{format_span(ahead)} {'ahead of' if ahead > 0 else 'behind'} the one here"

@@ -32,7 +32,6 @@ from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, Header
 from nonsuch.networks.peer.blockchain.committed_rule import CommittedRule
 from nonsuch.networks.peer.blockchain.ledger import Ledger
 from nonsuch.networks.peer.coins.peer_rule import CoinRule
-from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, Standing
 from nonsuch.node import Connected
@@ -93,13 +92,6 @@ class PeerSession(core.Session, eq=False, kw_only=True):
     ID was compared with others. It `listens` at this address, where a caller `is_called_back` once,
     and wants other addresses if it `discovers`. `pings` counts those that it has not answered yet.
     It `takes_compact` blocks if its heartbeats say so, and `compact_header` is that of its latest.
-
-    The last fields are for dialects. `nonsuch` is set for one of our own peers. A neighbour
-    `is_asked` until it answers; `tip` is the last block that it has shown, and `mempool_at` is when
-    it has shown its mempool. A caller has seen our chain up to the hash `shown_tip`; its
-    `late_request` is answered later. It `is_client` if it has begun with another request than `hb`,
-    which no peer's heartbeat does. `refused` is its last invalid proof that was examined, after the
-    proof that it should follow.
     """
 
     link: Neighbour | None = None
@@ -121,15 +113,6 @@ class PeerSession(core.Session, eq=False, kw_only=True):
     transactions: Budget = _budget_field(TRANSACTIONS_RATE, TRANSACTIONS_BURST)
     questions: Budget = _budget_field(QUESTIONS_RATE, QUESTIONS_BURST)
     shown: Budget = _budget_field(SHOWN_RATE, SHOWN_BURST)
-    nonsuch: bool = False
-    is_asked: bool = False
-    tip: dialect.Block | None = None
-    mempool_at: float | None = None
-    shown_tip: str | None = None
-    late_request: dialect.Request | None = None
-    last_transaction: str | None = None
-    is_client: bool = False
-    refused: tuple[int, int] | None = None
 
     @property
     def is_configured(self) -> bool:
@@ -163,7 +146,7 @@ class Neighbour(Link):
 
     is_configured = True
 
-    def __init__(self, peer: BasePeer, address: str, configured_id: str) -> None:
+    def __init__[S: PeerSession](self, peer: BasePeer[S], address: str, configured_id: str) -> None:
         super().__init__(
             peer,
             peer.rng,
@@ -181,8 +164,10 @@ class Neighbour(Link):
         self._refusal = reason
 
 
-class BasePeer(Server[PeerSession]):
+class BasePeer[S: PeerSession](Server[S]):
     """A core with configured neighbours. `rng`, a random generator, spreads waits and searches."""
+
+    session_class: type[S]
 
     can_ping = False
     """Without a request for a sign of life, only heartbeats keep a connection open."""
@@ -212,7 +197,7 @@ class BasePeer(Server[PeerSession]):
             for address in settings.neighbours
         }
 
-    def peers(self) -> list[PeerSession]:
+    def peers(self) -> list[S]:
         """The connections to peers that have said hello."""
         return [session for session in self.sessions.values() if session.role == "peer"]
 
@@ -220,7 +205,7 @@ class BasePeer(Server[PeerSession]):
 
     def on_connected(self, event: Connected) -> None:
         """A neighbour has answered, or another peer or client has called."""
-        session = PeerSession(event.peer, event.address, self.now)
+        session = self.session_class(event.peer, event.address, self.now)
         if not self.admit(session):
             return
         if event.is_self:
@@ -228,7 +213,7 @@ class BasePeer(Server[PeerSession]):
         else:
             self.opened(session)
 
-    def met_itself(self, session: PeerSession) -> None:
+    def met_itself(self, session: S) -> None:
         """A configured neighbour is this peer: end the connection, and forget the neighbour."""
         link, why = session.link, "this peer has connected to itself"
         assert link is not None
@@ -239,26 +224,26 @@ class BasePeer(Server[PeerSession]):
         self.emit(facts.NeighbourIsSelf(link.name, link.configured_id, advice))
 
     def _close_session(
-        self, session: PeerSession, reason: str, *, final: bool, is_news: bool = True
+        self, session: S, reason: str, *, final: bool, is_news: bool = True
     ) -> None:
         """A peer with other rules or another dialect calls again every few seconds."""
         if is_news and session.link is None and session.role != "peer":
             is_news = self._refusals.is_news(self.now, (host_of(session.address), reason))
         super()._close_session(session, reason, final=final, is_news=is_news)
 
-    def opened(self, session: PeerSession) -> None:
+    def opened(self, session: S) -> None:
         """A connection is open."""
 
-    def left(self, session: PeerSession, why: str) -> None:
+    def left(self, session: S, why: str) -> None:
         """Nothing more can be fetched from this peer."""
         session.claim = None
 
-    def silence_allowed(self, session: PeerSession) -> float:
+    def silence_allowed(self, session: S) -> float:
         """A client has no heartbeat, so it may be silent for longer."""
         settings = self.settings
         return settings.silent_seconds if session.role == "peer" else settings.client_seconds
 
-    def reached(self, session: PeerSession) -> None:
+    def reached(self, session: S) -> None:
         """A peer has said hello: report it."""
         self.greeted(session, "peer")
         if session.link is None:
@@ -267,7 +252,7 @@ class BasePeer(Server[PeerSession]):
             session.link.known_as = session.name
             session.link.welcomed()
 
-    def settled(self, session: PeerSession) -> None:
+    def settled(self, session: S) -> None:
         """The peer works as it should."""
         if session.link is not None:
             session.link.settled()
@@ -322,7 +307,7 @@ class BasePeer(Server[PeerSession]):
         return [*configured, *others]
 
     def _neighbour_statistics(
-        self, name: str, address: str, session: PeerSession | None
+        self, name: str, address: str, session: S | None
     ) -> NeighbourStatistics:
         tip = b"" if session is None or session.claim is None else session.claim.tip
         height = self.height_of(tip) if tip else None
@@ -333,9 +318,10 @@ class BasePeer(Server[PeerSession]):
         return None
 
 
-class SharedState(BasePeer):
+class SharedState(BasePeer[PeerSession]):
     """Everything that a peer with our own wire knows. `address` is where it listens."""
 
+    session_class = PeerSession
     can_ping = True
 
     def __init__(self, settings: PeerSettings, rng: random.Random, origin_seconds: float) -> None:
