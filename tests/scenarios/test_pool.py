@@ -314,8 +314,8 @@ def test_a_restart_that_forgets_a_part_of_a_job_is_found(monkeypatch, field, emp
 
 
 def test_a_pool_whose_oldest_job_always_goes_first_is_found(monkeypatch):
-    def oldest(dispatcher, miner):
-        return next(filter(miner.can_search, dispatcher.queue), None)
+    def oldest(job_queue, miner):
+        return next(filter(miner.can_search, job_queue.queue), None)
 
     monkeypatch.setattr(JobQueue, "next_job", oldest)
     monkeypatch.setattr(JobQueue, "note_if_short", lambda *_: None)
@@ -405,7 +405,7 @@ def test_a_pool_without_audits_is_found_by_an_answer(
 def test_a_pool_that_skips_audits_while_its_queue_is_full_is_found(monkeypatch):
     def skips(policy, *details, choose=audit_policy.AuditPolicy._audit_range, **more):
         pool = policy._pool
-        is_full = len(pool.desk.waiting) >= pool.settings.audits_max
+        is_full = len(pool.audit_queue.waiting) >= pool.settings.audits_max
         return None if is_full else choose(policy, *details, **more)
 
     monkeypatch.setattr(audit_policy.AuditPolicy, "_audit_range", skips)
@@ -427,7 +427,7 @@ def test_a_pool_that_keeps_the_unaudited_shards_of_a_cheat_is_found(monkeypatch)
 def test_a_pool_whose_miners_audit_themselves_after_a_reconnection_is_found(monkeypatch):
     def forgets(queue, miner, audit, can_audit=AuditQueue.can_audit):
         with monkeypatch.context() as patch:
-            patch.setattr(queue._roster, "lives", {})
+            patch.setattr(queue._miners, "lives", {})
             return can_audit(queue, miner, audit)
 
     monkeypatch.setattr(AuditQueue, "can_audit", forgets)

@@ -149,7 +149,7 @@ class Table(Bench[Pool]):
         super().__init__(kind(chosen, random.Random(seed), rehash), begin)
         self.pool = self.core
         if not has_trials:
-            skip_trials(self.pool.desk)
+            skip_trials(self.pool.audit_queue)
         self.seats: dict[int, Seat] = {}
         self.persisted: list[Persist] = []
         self.puzzles: dict[str, Puzzle] = {}
@@ -164,14 +164,14 @@ class Table(Bench[Pool]):
 
     def check_journal(self) -> None:
         """A restart would give the present state, without the shards whose audits are open."""
-        replay, clients = Replay(self.disk.read()), self.pool.clients
-        assert replay.open.keys() == {job.id for job in clients.open.values() if not job.flow}
-        assert (replay.closed, replay.gone) == (clients.answers.kept, clients.answers.gone)
+        replay, jobs = Replay(self.disk.read()), self.pool.client_jobs
+        assert replay.open.keys() == {job.id for job in jobs.open.values() if not job.flow}
+        assert (replay.closed, replay.gone) == (jobs.finished.kept, jobs.finished.gone)
         for name, saved in replay.open.items():
-            job, believed = clients.open[name], RangeSet(clients.open[name].book.done)
+            job, believed = jobs.open[name], RangeSet(jobs.open[name].book.done)
             saved.done.remove(job.book.stop, job.opened.last + 1)
             assert all(believed.covers(part.start, part.stop) for part in saved.done)
-            for audit in self.pool.desk:
+            for audit in self.pool.audit_queue:
                 if audit.job is job:
                     believed.remove(audit.entry.start, audit.entry.stop)
             for part in believed:

@@ -33,7 +33,7 @@ class Audited(Table):
         self.lot = lot
         self.pool.rng.random = lambda: self.lot
         self.pool.rng.randrange = lambda count: count - 1
-        self.pool.desk.piece_count = lambda *_: pieces
+        self.pool.audit_queue.piece_count = lambda *_: pieces
         self.owner = self.client()
         is_slow = puzzle is SLOW
         self.suspect = up_to_date(self, "suspect") if is_slow else self.miner("suspect", wire=wire)
@@ -49,7 +49,7 @@ class Audited(Table):
 
     @property
     def audits(self):
-        return sorted((audit.start, audit.stop) for audit in self.pool.desk)
+        return sorted((audit.start, audit.stop) for audit in self.pool.audit_queue)
 
     @property
     def saved(self):
@@ -112,7 +112,7 @@ def test_the_pool_orders_no_more_pieces_than_its_own_rate_allows():
     table.now += 0.5
     table.happens(Searched(99, 1100, ()))  # Of another task.
     table.searches_itself()
-    assert dict(table.pool.desk.own_rates) == {"": 100.0}
+    assert dict(table.pool.audit_queue.own_rates) == {"": 100.0}
     table.results(14)
     assert len(table.audits) == 12, "600 nonces in three shard times"
 
@@ -173,7 +173,7 @@ def test_a_later_audit_does_not_confirm_a_shard_whose_own_audit_is_open():
 @pytest.mark.parametrize(("pieces", "is_cleared"), [(1, True), (2, False)])
 def test_only_the_audit_of_a_whole_shard_ends_a_suspicion(pieces, is_cleared):
     table = Audited(pieces=pieces)
-    drift = table.pool.roster.miners[table.suspect.number].standing.drift
+    drift = table.pool.miners.by_peer[table.suspect.number].standing.drift
     drift.add(999, 0)
     table.results()
     assert drift.suspicious != is_cleared
@@ -380,7 +380,7 @@ def test_a_slow_result_with_a_share_of_another_shard_is_not_hashed():
 )
 def test_only_an_auditor_with_16_shares_clears_a_suspect_of_a_slow_job(expected, named, passed):
     table = Audited(puzzle=SLOW)
-    miners = table.pool.roster.miners
+    miners = table.pool.miners.by_peer
     drift = miners[table.suspect.number].standing.slow_drift
     drift.add(999, 0)
     shares = len(table.suspect.result().nonces)

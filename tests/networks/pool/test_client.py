@@ -61,7 +61,7 @@ PROGRESS = Emit(facts.Progressed("job", 5, 990, 10.0, 1, 12))
 DONE: list[Effect] = [Close(1, "done"), Finish()]
 
 
-class Desk:
+class ClientBench:
     """A client and its clock, with `check_invariants` after every event."""
 
     def __init__(
@@ -102,120 +102,120 @@ class Desk:
         return self.happens(Tick())
 
 
-def connected(wish: Request = LOWEST_WISH, *, stays: bool = True) -> Desk:
-    desk = Desk(wish, stays=stays)
-    desk.happens(Started())
-    desk.connects()
-    return desk
+def connected(wish: Request = LOWEST_WISH, *, stays: bool = True) -> ClientBench:
+    bench = ClientBench(wish, stays=stays)
+    bench.happens(Started())
+    bench.connects()
+    return bench
 
 
 def test_a_job_is_submitted_watched_and_answered() -> None:
-    desk = Desk()
-    assert desk.happens(Started()) == [Dial()]
-    assert desk.connects() == [
+    bench = ClientBench()
+    assert bench.happens(Started()) == [Dial()]
+    assert bench.connects() == [
         Send(1, HELLO),
         Emit(facts.PoolReached("pool:1", 1)),
         Send(1, LOWEST_WISH),
     ]
-    assert desk.hears(STATUS) == [PROGRESS]
-    assert desk.hears(Status("job", 1000, 1000, 0.0, 0, 2.0, 17)) == []
-    assert desk.hears(Answer("job", 17, 990, 2.0)) == [
+    assert bench.hears(STATUS) == [PROGRESS]
+    assert bench.hears(Status("job", 1000, 1000, 0.0, 0, 2.0, 17)) == []
+    assert bench.hears(Answer("job", 17, 990, 2.0)) == [
         Emit(facts.Progressed("job", 990, 1000, 0.0, 0, 17, finished=True)),
         Emit(facts.Answered("job", 17, 990, 2.0)),
         *DONE,
     ]
-    assert desk.client.answer == Answer("job", 17, 990, 2.0)
-    assert desk.client.deadline() is None
-    assert desk.happens(Disconnected(1, "it hung up")) == []
+    assert bench.client.answer == Answer("job", 17, 990, 2.0)
+    assert bench.client.deadline() is None
+    assert bench.happens(Disconnected(1, "it hung up")) == []
 
 
 def test_a_wish_that_nobody_answers_is_said_again_on_a_new_connection() -> None:
-    desk = connected()
+    bench = connected()
     for peer, wish in ((1, LOWEST_WISH), (2, msgspec.structs.replace(LOWEST_WISH, again=True))):
-        assert desk.ticks() == [Close(peer, "no answer for 8 s")]
-        desk.happens(Disconnected(peer, "no answer for 8 s"))
-        assert desk.ticks() == [Dial()]
-        assert desk.connects(peer + 1)[-1] == Send(peer + 1, wish)
-        desk.hears(STATUS, peer + 1)
+        assert bench.ticks() == [Close(peer, "no answer for 8 s")]
+        bench.happens(Disconnected(peer, "no answer for 8 s"))
+        assert bench.ticks() == [Dial()]
+        assert bench.connects(peer + 1)[-1] == Send(peer + 1, wish)
+        bench.hears(STATUS, peer + 1)
 
 
 def test_the_pool_is_gone_and_comes_back() -> None:
-    desk = connected()
-    assert desk.happens(Disconnected(1, "reset")) == [Emit(facts.ConnectionLost("reset"))]
+    bench = connected()
+    assert bench.happens(Disconnected(1, "reset")) == [Emit(facts.ConnectionLost("reset"))]
     for _ in range(5):
-        assert desk.ticks() == [Dial()]
-        assert desk.happens(Disconnected(0, "no answer")) == []
-    assert desk.ticks() == [Dial()]
-    assert desk.connects(2) == [
+        assert bench.ticks() == [Dial()]
+        assert bench.happens(Disconnected(0, "no answer")) == []
+    assert bench.ticks() == [Dial()]
+    assert bench.connects(2) == [
         Send(2, HELLO),
         Emit(facts.PoolReached("pool:1", 6)),
         Send(2, LOWEST_WISH),
     ]
-    assert desk.hears(Answer("job", 17, 990, 2.0)) == []  # From a connection that is gone.
-    assert desk.hears(Answer("job", 18, 990, 2.0), 2)[0] == Emit(
+    assert bench.hears(Answer("job", 17, 990, 2.0)) == []  # From a connection that is gone.
+    assert bench.hears(Answer("job", 18, 990, 2.0), 2)[0] == Emit(
         facts.Answered("job", 18, 990, 2.0)
     )
 
 
 def test_an_impatient_client_gives_up_where_there_is_no_pool() -> None:
-    desk = Desk()
-    desk.happens(Started())
-    assert desk.happens(Disconnected(0, "connection refused")) == [
+    bench = ClientBench()
+    bench.happens(Started())
+    assert bench.happens(Disconnected(0, "connection refused")) == [
         Emit(facts.SubmitRefused("job", "connection refused")),
         Finish(),
     ]
-    assert desk.client.failure == "connection refused"
+    assert bench.client.failure == "connection refused"
 
 
 def test_a_patient_client_waits_for_a_pool() -> None:
-    desk = Desk(patient=True)
-    desk.happens(Started())
-    assert desk.happens(Disconnected(0, "refused")) == [Emit(facts.ConnectionLost("refused"))]
-    assert desk.ticks() == [Dial()]
-    assert desk.client.failure is None
+    bench = ClientBench(patient=True)
+    bench.happens(Started())
+    assert bench.happens(Disconnected(0, "refused")) == [Emit(facts.ConnectionLost("refused"))]
+    assert bench.ticks() == [Dial()]
+    assert bench.client.failure is None
 
 
 @pytest.mark.parametrize("lets_in", [False, True], ids=["refused", "hangs up without a word"])
 def test_a_pool_that_never_says_a_word_is_tried_for_so_long(lets_in: bool) -> None:
-    desk = Desk(contact_seconds=30.0)
-    desk.happens(Started())
+    bench = ClientBench(contact_seconds=30.0)
+    bench.happens(Started())
     number = 0
-    while desk.client.failure is None:
+    while bench.client.failure is None:
         if lets_in:
             number += 1
-            desk.happens(Connected(number, "pool:1"))
-        desk.happens(Disconnected(number, "nothing there"))
-        if desk.client.failure is None:
-            assert desk.ticks() == [Dial()]
-    assert desk.now == 30.0
-    assert desk.client.failure == "nothing there"
+            bench.happens(Connected(number, "pool:1"))
+        bench.happens(Disconnected(number, "nothing there"))
+        if bench.client.failure is None:
+            assert bench.ticks() == [Dial()]
+    assert bench.now == 30.0
+    assert bench.client.failure == "nothing there"
 
 
 def test_a_pool_that_came_in_time_and_went_is_waited_for() -> None:
-    desk = Desk(contact_seconds=30.0)
-    desk.happens(Started())
-    desk.happens(Disconnected(0, "refused"))
-    assert desk.ticks() == [Dial()]
-    desk.connects()
-    desk.now = 1000.0
-    desk.happens(Disconnected(1, "reset"))
-    assert desk.ticks() == [Dial()]
-    assert desk.client.failure is None
+    bench = ClientBench(contact_seconds=30.0)
+    bench.happens(Started())
+    bench.happens(Disconnected(0, "refused"))
+    assert bench.ticks() == [Dial()]
+    bench.connects()
+    bench.now = 1000.0
+    bench.happens(Disconnected(1, "reset"))
+    assert bench.ticks() == [Dial()]
+    assert bench.client.failure is None
 
 
 def test_a_liteminer_pool_says_nothing_before_the_answer_and_is_waited_for_all_the_same() -> None:
-    desk = Desk()
-    desk.happens(Started())
-    desk.happens(Connected(1, "pool:1", "liteminer"))
-    desk.happens(Disconnected(1, "reset"))
-    assert desk.ticks() == [Dial()]
+    bench = ClientBench()
+    bench.happens(Started())
+    bench.happens(Connected(1, "pool:1", "liteminer"))
+    bench.happens(Disconnected(1, "reset"))
+    assert bench.ticks() == [Dial()]
 
 
 def test_a_client_that_does_not_stay_goes_with_the_first_word_of_its_job() -> None:
-    desk = connected(stays=False)
-    assert desk.hears(STATUS) == [PROGRESS, *DONE]
-    assert desk.client.answer is None
-    assert desk.client.failure is None
+    bench = connected(stays=False)
+    assert bench.hears(STATUS) == [PROGRESS, *DONE]
+    assert bench.client.answer is None
+    assert bench.client.failure is None
 
 
 # Answers that are wrong.
@@ -223,36 +223,36 @@ def test_a_client_that_does_not_stay_goes_with_the_first_word_of_its_job() -> No
 
 @pytest.mark.parametrize("nonce", [0, 9, 1000, 2**64 - 1])
 def test_an_answer_from_outside_the_job(nonce: int) -> None:
-    desk = connected()
+    bench = connected()
     reason = f"the pool's answer is wrong: nonce {nonce} is outside the job's range [10, 999]"
-    assert desk.hears(Answer("job", nonce, 990, 2.0)) == [
+    assert bench.hears(Answer("job", nonce, 990, 2.0)) == [
         Emit(facts.SubmitRefused("job", reason)),
         *DONE,
     ]
-    assert desk.client.answer is None
+    assert bench.client.answer is None
 
 
 @pytest.mark.parametrize("nonce", [10, 999])
 def test_an_answer_from_the_edge_of_the_job(nonce: int) -> None:
-    desk = connected()
-    desk.hears(Answer("job", nonce, 990, 2.0))
-    assert desk.client.answer is not None
+    bench = connected()
+    bench.hears(Answer("job", nonce, 990, 2.0))
+    assert bench.client.answer is not None
 
 
 def test_an_answer_that_does_not_meet_the_target() -> None:
-    desk = connected(FIRST_WISH)
-    desk.hears(Answer("job", FIRST - 1, 990, 2.0))
+    bench = connected(FIRST_WISH)
+    bench.hears(Answer("job", FIRST - 1, 990, 2.0))
     assert (
-        desk.client.failure
+        bench.client.failure
         == f"the pool's answer is wrong: nonce {FIRST - 1} does not meet the target"
     )
 
 
 @pytest.mark.parametrize("nonce", [FIRST, None])
 def test_an_answer_that_meets_the_target_or_says_that_none_does(nonce: int | None) -> None:
-    desk = connected(FIRST_WISH)
-    desk.hears(Answer("job", nonce, 990, 2.0))
-    assert desk.client.answer == Answer("job", nonce, 990, 2.0)
+    bench = connected(FIRST_WISH)
+    bench.hears(Answer("job", nonce, 990, 2.0))
+    assert bench.client.answer == Answer("job", nonce, 990, 2.0)
 
 
 @pytest.mark.parametrize("function", ["sha256", "scrypt:n=2"])
@@ -261,64 +261,64 @@ def test_each_of_several_proofs_must_meet_the_target(function: str) -> None:
     for false in (None, 0, 1, 2):
         proofs = hits(puzzle, target, 0, 199)[:3]
         nonces = [nonce + (index == false) for index, nonce in enumerate(proofs)]
-        desk = connected(submit(199, puzzle=puzzle, target=target, count=3))
+        bench = connected(submit(199, puzzle=puzzle, target=target, count=3))
         answer = Answer("job", nonces[0], 100, 2.0, tuple(nonces[1:]))
-        effects = desk.hears(answer)
+        effects = bench.hears(answer)
         while isinstance(effects[0], Search):
-            assert desk.hears(Answer("job", None, 100, 2.0)) == [], "the first answer counts"
-            effects = desk.happens(searched(effects[0]))
+            assert bench.hears(Answer("job", None, 100, 2.0)) == [], "the first answer counts"
+            effects = bench.happens(searched(effects[0]))
         if false is None:
-            assert desk.client.answer == answer
+            assert bench.client.answer == answer
         else:
-            assert (desk.client.answer, desk.client.cause) == (None, "wrong")
-            assert desk.client.failure.endswith(f"nonce {nonces[false]} does not meet the target")
+            assert (bench.client.answer, bench.client.cause) == (None, "wrong")
+            assert bench.client.failure.endswith(f"nonce {nonces[false]} does not meet the target")
 
 
 def test_an_answer_with_more_proofs_than_the_job_wants() -> None:
-    desk = connected(FIRST_WISH)
-    desk.hears(Answer("job", FIRST, 990, 2.0, (FIRST + 1,)))
-    assert "its 2 nonces are too many" in desk.client.failure
+    bench = connected(FIRST_WISH)
+    bench.hears(Answer("job", FIRST, 990, 2.0, (FIRST + 1,)))
+    assert "its 2 nonces are too many" in bench.client.failure
 
 
 def test_a_pool_says_that_nothing_is_the_lowest() -> None:
-    desk = connected()
-    desk.hears(Answer("job", None, 990, 2.0))
-    assert desk.client.failure is not None
+    bench = connected()
+    bench.hears(Answer("job", None, 990, 2.0))
+    assert bench.client.failure is not None
 
 
 def test_the_answer_to_somebody_elses_question() -> None:
-    desk = connected()
-    desk.hears(Answer("another job", 17, 990, 2.0))
-    assert desk.client.answer is None
+    bench = connected()
+    bench.hears(Answer("another job", 17, 990, 2.0))
+    assert bench.client.answer is None
 
 
 # Wishes that are not to be.
 
 
 def test_a_pool_that_does_not_want_the_job() -> None:
-    desk = connected()
-    assert desk.hears(Ended("job", "job limit reached (2); try again later")) == [
+    bench = connected()
+    assert bench.hears(Ended("job", "job limit reached (2); try again later")) == [
         Emit(facts.SubmitRefused("job", "job limit reached (2); try again later")),
         *DONE,
     ]
-    assert desk.client.failure == "job limit reached (2); try again later"
+    assert bench.client.failure == "job limit reached (2); try again later"
 
 
 def test_a_pool_that_will_never_have_this_client() -> None:
-    desk = connected()
-    desk.hears(Refused("the token is wrong", final=True))
-    assert desk.client.failure == "the token is wrong"
+    bench = connected()
+    bench.hears(Refused("the token is wrong", final=True))
+    assert bench.client.failure == "the token is wrong"
 
 
 def test_a_pool_that_may_have_this_client_later() -> None:
-    desk = connected()
-    assert desk.hears(Refused("connection limit reached (2)")) == [
+    bench = connected()
+    assert bench.hears(Refused("connection limit reached (2)")) == [
         Emit(facts.PoolRefused("connection limit reached (2)", False)),
         Close(1, "connection limit reached (2)"),
     ]
-    desk.happens(Disconnected(1, "hung up"))
-    assert desk.ticks() == [Dial()]
-    assert desk.client.failure is None
+    bench.happens(Disconnected(1, "hung up"))
+    assert bench.ticks() == [Dial()]
+    assert bench.client.failure is None
 
 
 @pytest.mark.parametrize("message", [Hello("client"), Ask(), Lease(1, "job", 0, 1, 0), 17])
@@ -328,10 +328,10 @@ def test_a_message_that_makes_no_sense_ends_the_connection(message: object) -> N
 
 
 def test_garbage_ends_the_connection_and_not_the_client() -> None:
-    desk = connected()
-    assert desk.happens(Erred(1, 1000, "no message")) == [Close(1, "no message")]
-    desk.happens(Disconnected(1, "no message"))
-    assert desk.ticks() == [Dial()]
+    bench = connected()
+    assert bench.happens(Erred(1, 1000, "no message")) == [Close(1, "no message")]
+    bench.happens(Disconnected(1, "no message"))
+    assert bench.ticks() == [Dial()]
 
 
 def test_a_client_is_stopped() -> None:
@@ -339,54 +339,54 @@ def test_a_client_is_stopped() -> None:
 
 
 def test_a_client_that_is_stopped_before_the_pool_says_a_word_has_not_failed() -> None:
-    desk = Desk()
-    desk.happens(Started())
-    desk.happens(Connected(1, "pool:1"))
-    desk.happens(Stopping())
-    desk.happens(Disconnected(1, "stopped"))
-    assert desk.client.failure is None
+    bench = ClientBench()
+    bench.happens(Started())
+    bench.happens(Connected(1, "pool:1"))
+    bench.happens(Stopping())
+    bench.happens(Disconnected(1, "stopped"))
+    assert bench.client.failure is None
 
 
 # Other wishes.
 
 
 def test_a_job_is_watched_whose_answer_cannot_be_checked() -> None:
-    desk = connected(Watch("job"))
-    desk.hears(STATUS)
-    desk.hears(Answer("job", 2**64 - 1, 990, 2.0))
-    assert desk.client.answer is not None
+    bench = connected(Watch("job"))
+    bench.hears(STATUS)
+    bench.hears(Answer("job", 2**64 - 1, 990, 2.0))
+    assert bench.client.answer is not None
 
 
 def test_a_job_that_nobody_knows_is_watched() -> None:
-    desk = connected(Watch("job"))
-    desk.hears(Ended("job", "this pool has no job with this id"))
-    assert desk.client.failure == "this pool has no job with this id"
+    bench = connected(Watch("job"))
+    bench.hears(Ended("job", "this pool has no job with this id"))
+    assert bench.client.failure == "this pool has no job with this id"
 
 
 def test_a_job_is_withdrawn() -> None:
-    desk = connected(Withdraw("job"))
-    assert desk.hears(STATUS) == [PROGRESS]
-    assert desk.hears(Ended("job", "withdrawn")) == DONE
-    assert desk.client.failure is None
+    bench = connected(Withdraw("job"))
+    assert bench.hears(STATUS) == [PROGRESS]
+    assert bench.hears(Ended("job", "withdrawn")) == DONE
+    assert bench.client.failure is None
 
 
 def test_a_job_is_withdrawn_too_late() -> None:
-    desk = connected(Withdraw("job"))
-    desk.hears(Ended("job", "this job is already done"))
-    assert desk.client.failure == "this job is already done"
+    bench = connected(Withdraw("job"))
+    bench.hears(Ended("job", "this job is already done"))
+    assert bench.client.failure == "this job is already done"
 
 
 def test_a_pool_is_asked_how_it_stands() -> None:
-    desk = connected(Ask())
-    assert desk.hears(Report(b"{}")) == [Emit(facts.Reported(b"{}")), *DONE]
+    bench = connected(Ask())
+    assert bench.hears(Report(b"{}")) == [Emit(facts.Reported(b"{}")), *DONE]
 
 
 def test_events_that_make_no_sense_are_ignored() -> None:
-    desk = connected()
+    bench = connected()
     nonsense: list[Event] = [
         Received(9, Answer("job", 17, 1, 0.0)),
         Disconnected(9, "who?"),
         Erred(9, 1000, "who?"),
         Tick(),
     ]
-    assert [desk.happens(event) for event in nonsense] == [[]] * len(nonsense)
+    assert [bench.happens(event) for event in nonsense] == [[]] * len(nonsense)

@@ -70,7 +70,7 @@ def test_a_client_hears_the_latest_cause_that_it_can_mend() -> None:
 
 def test_a_decline_counts_against_the_limit_on_messages_unless_it_ends_a_lease() -> None:
     table = Table(THOROUGH)
-    client, miner = table.client(), table.pool.roster.miners[table.miner().number]
+    client, miner = table.client(), table.pool.miners.by_peer[table.miner().number]
     for job in ("leased", "waits"):
         client.says(submit(LAST, job=job))
     for job, ends in [("unknown", False), ("waits", False), ("leased", True), ("leased", False)]:

@@ -149,7 +149,7 @@ def test_a_job_of_a_second_or_two_shares_the_processor(relays, job):
 
 def test_an_idle_miner_audits_at_once_although_its_slots_were_never_all_busy():
     network = Network(settings=PoolSettings(audit_fraction=1, audits_max=2))
-    skip_trials(network.world.core("pool").desk)
+    skip_trials(network.world.core("pool").audit_queue)
     network.miner("measured", only=PUZZLE)
     assert network.answers(network.submits("first", 1000), 10)
     for name in "ab":

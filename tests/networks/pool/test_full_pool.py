@@ -193,7 +193,7 @@ def finishes(seat, job, **more):
 
 
 def kept(table):
-    return sorted(table.pool.clients.answers.kept)
+    return sorted(table.pool.client_jobs.finished.kept)
 
 
 def test_an_answer_counts_with_the_proofs_that_it_has():
@@ -268,7 +268,7 @@ def test_a_cancelled_job_stays_cancelled_beside_a_batch_of_another_user(kind, mo
         anna.says(Withdraw(job, final=True))
     ben.says(msgspec.structs.replace(submit(ENDLESS), again=True))
     assert [ended.cause for ended in ben.of(Ended)] == ["cancelled"]
-    assert [*table.pool.clients.answers.gone] == ["job", "f", "g", "h"]
+    assert [*table.pool.client_jobs.finished.gone] == ["job", "f", "g", "h"]
 
 
 def test_the_ids_of_earlier_releases_have_no_user():

@@ -204,7 +204,7 @@ def test_a_slow_job_continues_with_its_best_nonce_and_without_hashing() -> None:
     again = Table(records=stored(table))
     assert (again.pool.jobs["job"].best.digest, again.searches) == (best.digest, {})
     finish(again, up_to_date(again, "miner"))
-    assert again.pool.clients.answers.kept["job"].nonce == lowest(SLOW, 0, 700)
+    assert again.pool.client_jobs.finished.kept["job"].nonce == lowest(SLOW, 0, 700)
 
 
 def test_a_job_whose_function_is_missing_stays_in_the_journal(without_argon2) -> None:
@@ -275,7 +275,7 @@ def test_an_auditor_keeps_its_rate_while_its_result_waits_for_the_pools_check() 
     miners = [up_to_date(table, name) for name in "ab"]
     table.client().says(submit(63, puzzle=SLOW))
     stranger = up_to_date(table, "stranger")
-    while not any(number in table.pool.desk.leased for number in stranger.leases):
+    while not any(number in table.pool.audit_queue.leased for number in stranger.leases):
         table.now += 0.01
         next(miner for miner in miners if miner.leases).works()
         while table.searches:

@@ -136,8 +136,8 @@ class Turns(FairShare):
     """Jobs with one letter as their id."""
 
     def __init__(self, names):
-        settings, roster = PoolSettings(), ConnectedMiners()
-        super().__init__(ShardSize(settings, roster, AuditQueue(settings, roster), len))
+        settings, miners = PoolSettings(), ConnectedMiners()
+        super().__init__(ShardSize(settings, miners, AuditQueue(settings, miners), len))
         self.jobs, self.miner = {}, new_miner()
         self.submit(names)
 

@@ -279,7 +279,7 @@ def test_an_answer_that_nobody_has_heard_outlives_those_that_were_told() -> None
         busy.says(submit(0, job=f"busy {number}"))
     again.says(Watch("busy 10"))
     assert again.heard[-1] == Ended("busy 10", EXPIRED, "expired")
-    assert sorted(table.pool.clients.answers.kept) == ["busy 11", "busy 12", "left"]
+    assert sorted(table.pool.client_jobs.finished.kept) == ["busy 11", "busy 12", "left"]
 
 
 def test_a_restarted_pool_knows_which_answers_were_fetched_and_which_jobs_are_gone() -> None:

@@ -292,7 +292,7 @@ def test_an_overdue_miner_loses_all_leases_and_gets_one_until_its_next_result() 
 
 def test_a_miner_on_a_slow_line_may_be_silent_for_two_more_round_trips() -> None:
     table = Table()
-    miner = table.pool.roster.miners[table.miner().number]
+    miner = table.pool.miners.by_peer[table.miner().number]
     miner.speed.delay_seconds = 1.5
     assert table.pool.patience_seconds(miner) == 6.0
 
@@ -304,7 +304,7 @@ def test_each_lease_that_was_taken_back_allows_one_late_result(is_frozen) -> Non
     client, seat = table.client(), table.miner()
     seat.says(Capacity(3))
     client.says(submit(300))
-    miner, number = table.pool.roster.miners[seat.number], max(seat.leases)
+    miner, number = table.pool.miners.by_peer[seat.number], max(seat.leases)
     table.passes(3.0 * is_frozen)
     client.says(Withdraw("job"))
     assert [table.pool.ignore_late(miner, number) for _ in range(5)] == [True] * 3 + [False] * 2
@@ -390,7 +390,7 @@ def test_a_user_pays_for_the_expected_time_of_a_lease_and_then_for_its_hashes() 
     table.client().says(submit(100, target=Target.from_work(20)))
     table.client().says(submit(10_000, job="of another user"))
     miner = table.miner(rate=200.0)
-    account = table.pool.roster.miners[miner.number].account.parts["host-1"]
+    account = table.pool.miners.by_peer[miner.number].account.parts["host-1"]
     lease, shard_seconds = miner.lease, SMALL.shard_seconds
     assert account.time == lease.count / 200 / shard_seconds
     hashes = miner.result(lease).stop - lease.start
@@ -404,4 +404,4 @@ def test_a_miner_gets_no_lease_in_advance_near_the_end_of_a_job() -> None:
         table = Table(SMALL)
         table.client().says(submit(last))
         seat = table.miner()
-        assert table.pool.lease_next(table.pool.roster.miners[seat.number]) == is_leased
+        assert table.pool.lease_next(table.pool.miners.by_peer[seat.number]) == is_leased

@@ -135,7 +135,7 @@ def test_jobs_of_a_later_release_stay_in_the_journal_and_keep_their_answers() ->
     table = Table(records=[JobClosed(opened, 7, 10, 1.0), structs.replace(opened, job="open")])
     client = table.client()
     client.says(Watch("done"))
-    assert (client.answers, list(table.pool.clients.aside)) == ([7], ["open"])
+    assert (client.answers, list(table.pool.client_jobs.aside)) == ([7], ["open"])
 
 
 # Lower values of `puzzle_version`.

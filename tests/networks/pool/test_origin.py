@@ -120,4 +120,4 @@ def test_the_journal_keeps_the_origin() -> None:
     opened = JobOpened("job", PuzzleForm.of(puzzle), 0, LAST, bytes(32))
     table = Table(records=[decode_record(encode_record(opened))])
     table.finish(up_to_date(table, "miner"))
-    assert table.pool.clients.answers.kept["job"].nonce == 7
+    assert table.pool.client_jobs.finished.kept["job"].nonce == 7

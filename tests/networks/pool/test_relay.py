@@ -505,7 +505,7 @@ def test_a_pool_without_one_above_is_no_relay() -> None:
 
 def test_its_own_audits_are_searched_by_its_driver_and_nothing_goes_up_before() -> None:
     level = Level(THOROUGH)
-    skip_trials(level.relay._pool.desk)
+    skip_trials(level.relay._pool.audit_queue)
     level.reaches()
     level.miner(2)
     lease = level.leased(1, 0, 400)
@@ -624,14 +624,14 @@ def test_a_piece_that_passes_does_not_vouch_for_the_leases_before_it() -> None:
     assert told.redone >= lease.count
 
 
-def seated(roster: ConnectedMiners, number: int, rate: float) -> MinerRecord:
+def seated(miners: ConnectedMiners, number: int, rate: float) -> MinerRecord:
     """A miner that has shown how fast it is."""
     peer = PoolSession(number, f"host-{number}:1", 0.0, wire="nonsuch")
-    miner = roster.add_miner(peer, Hello("miner", name=f"miner-{number}"), 0.0)
+    miner = miners.add_miner(peer, Hello("miner", name=f"miner-{number}"), 0.0)
     job = Job(JobOpened("job", FORM, 0, 10**6, None), 0.0)
     shard = Shard(0, int(rate), [1])
     lease = LeaseRecord(1, job, shard, miner, None, 0.0, 0, shard.stop, 1.0)
-    roster.on_result(lease, shard.count, 1.0)
+    miners.on_result(lease, shard.count, 1.0)
     return miner
 
 
@@ -641,18 +641,18 @@ def audit_of(suspect: MinerRecord, count: int) -> Audit:
 
 
 def test_an_audit_waits_a_while_for_an_auditor_who_is_not_slow() -> None:
-    roster = ConnectedMiners()
-    desk = AuditQueue(PIECES, roster)
-    skip_trials(desk)
-    suspect, slow, fast = (seated(roster, *each) for each in ((1, 1000), (2, 10), (3, 1000)))
+    miners = ConnectedMiners()
+    audit_queue = AuditQueue(PIECES, miners)
+    skip_trials(audit_queue)
+    suspect, slow, fast = (seated(miners, *each) for each in ((1, 1000), (2, 10), (3, 1000)))
     for now, asks, gets in ((0.0, slow, False), (0.0, fast, True), (3.0, slow, True)):
         audit = audit_of(suspect, 1000)
-        desk.add(audit)
-        assert (desk.pop_for(asks, now) is audit) == gets
-        desk.drop(suspect=suspect)
+        audit_queue.add(audit)
+        assert (audit_queue.pop_for(asks, now) is audit) == gets
+        audit_queue.drop(suspect=suspect)
     short = audit_of(suspect, 20)
-    desk.add(short)
-    assert desk.pop_for(slow, 0.0) is short
+    audit_queue.add(short)
+    assert audit_queue.pop_for(slow, 0.0) is short
 
 
 def test_suspect_and_auditor_are_caught_by_one_audit_while_others_are_idle() -> None:
@@ -712,11 +712,11 @@ def test_an_idle_miner_takes_over_an_audit_that_another_is_slow_to_do() -> None:
 
 @given(st.integers(1, 10**6), st.integers(1, 10**4), st.floats(1e-9, 1))
 def test_pieces_are_cut_for_those_who_audit(count: int, rate: int, fraction: float) -> None:
-    roster = ConnectedMiners()
-    desk = AuditQueue(PIECES, roster)
-    suspect = seated(roster, 1, 1000)
-    seated(roster, 2, rate)
-    pieces = desk.piece_count(
+    miners = ConnectedMiners()
+    audit_queue = AuditQueue(PIECES, miners)
+    suspect = seated(miners, 1, 1000)
+    seated(miners, 2, rate)
+    pieces = audit_queue.piece_count(
         suspect, Job(JobOpened("job", FORM, 0, 10**15, None), 0.0), count, fraction
     )
     assert 1 <= pieces <= count
@@ -729,21 +729,21 @@ def test_pieces_are_cut_for_those_who_audit(count: int, rate: int, fraction: flo
 
 
 def test_an_auditor_that_is_much_slower_gets_a_part_that_takes_it_no_longer() -> None:
-    roster = ConnectedMiners()
-    suspect, slow = seated(roster, 1, 10**6), seated(roster, 2, 1000.0)
-    rng, desk = random.Random(1), AuditQueue(PIECES, roster)
+    miners = ConnectedMiners()
+    suspect, slow = seated(miners, 1, 10**6), seated(miners, 2, 1000.0)
+    rng, audit_queue = random.Random(1), AuditQueue(PIECES, miners)
     starts = set()
     for _ in range(20):
         audit = audit_of(suspect, 10**6)
         audit.scan = Scan(10**6, tuple(range(0, 10**6, 500)), None)
-        desk.shorten_to_rate(audit, slow.speed.rate_for(audit.job), rng)
+        audit_queue.shorten_to_rate(audit, slow.speed.rate_for(audit.job), rng)
         starts.add(audit.start)
         assert audit.count == 3000, "three shards of a second"
         assert len(audit.scan.shares) == 6
         assert {audit.start <= share < audit.stop for share in audit.scan.shares} == {True}
     assert len(starts) == 20, "the suspect cannot tell which part"
     whole = audit_of(suspect, 10**6)
-    AuditQueue(PoolSettings(audit_fraction=1.0), roster).shorten_to_rate(whole, 1000.0, rng)
+    AuditQueue(PoolSettings(audit_fraction=1.0), miners).shorten_to_rate(whole, 1000.0, rng)
     assert whole.is_whole, "everything is searched again"
 
 

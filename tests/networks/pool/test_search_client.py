@@ -87,8 +87,8 @@ def test_found_and_cancelled_searches_leave_nothing_at_the_pool(audited):
         stage.run(0.2)
         stage.search()
         stage.expect_proof()
-    answers = stage.pool.clients.answers
-    assert (stage.pool.jobs, answers.kept, answers.gone, stage.reports) == ({}, {}, {}, [])
+    finished = stage.pool.client_jobs.finished
+    assert (stage.pool.jobs, finished.kept, finished.gone, stage.reports) == ({}, {}, {}, [])
     assert stage.world.records("pool") == records
 
 

@@ -149,11 +149,11 @@ def test_a_shard_takes_a_slot_as_long_as_it_should() -> None:
         miner = table.miner(rate=1000.0 * slots)
         miner.says(Capacity(slots, 0, seconds))
         miner.leases.clear()
-        table.pool.roster.miners[miner.number].speed.measured = True
-        table.pool.roster.measured_slots += slots
+        table.pool.miners.by_peer[miner.number].speed.measured = True
+        table.pool.miners.measured_slots += slots
         miner.beats()
         job = table.pool.jobs["job"]
-        held = table.pool.roster.miners[miner.number]
+        held = table.pool.miners.by_peer[miner.number]
         for _ in range(slots):
             held.speed.measure(job, 20_000, 0.0, 0.0, 20.0)
         count = table.pool.shard_size.nonces(job, held, job.book.free)

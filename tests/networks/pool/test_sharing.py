@@ -146,7 +146,7 @@ def test_a_miner_forgets_users_that_have_left():
         client.says(Hello("client", person=f"person {number}"))
         client.says(submit(10, job=f"job {number}"))
         miner.works()
-    assert len(table.pool.roster.miners[miner.number].account.parts) < 20
+    assert len(table.pool.miners.by_peer[miner.number].account.parts) < 20
 
 
 # Jobs of one user.
@@ -354,7 +354,7 @@ def test_an_audit_that_has_not_begun_does_not_lower_the_rate_of_its_auditor(monk
     busy.works()
     suspect.works(next(lease for lease in suspect.leases.values() if lease.start >= 1500))
     busy.works()
-    auditor = table.pool.roster.miners[busy.number]
+    auditor = table.pool.miners.by_peer[busy.number]
     (waiting,) = auditor.ahead.values()
     assert waiting.is_audit
     rate = auditor.speed.rate

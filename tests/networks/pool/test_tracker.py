@@ -222,7 +222,7 @@ def test_a_detached_answer_is_listed_until_its_owner_has_read_it():
     anna, ben = User(network, "anna"), User(network, "ben")
     anna.asks(msgspec.structs.replace(submit(3000), detached=True))
     network.runs(0.1)
-    answers = network.world.core("pool").clients.answers
+    answers = network.world.core("pool").client_jobs.finished
     for user, request, count in (
         (ben, Watch("job"), 1),
         (ben, Watch("job"), 1),

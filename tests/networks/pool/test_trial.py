@@ -255,7 +255,7 @@ def test_a_full_queue_of_audits_keeps_no_miner_from_its_trial():
     veteran = table.miner(rate=RATE)
     table.client().says(submit(10**6))
     leases_of_trial(table, veteran)
-    while len(table.pool.desk.waiting) < 2:
+    while len(table.pool.audit_queue.waiting) < 2:
         veteran.works()
     assert table.miner(rate=RATE).lease.stands_for
 
@@ -264,7 +264,7 @@ def test_a_miner_on_trial_gets_no_copy_of_a_long_shard():
     table, _, slow = on_trial(40_000)
     leases_of_trial(table, slow)
     table.pool.jobs["job"].book.truncate(slow.lease.start + slow.lease.count)
-    table.pool.dispatcher.update(table.pool.jobs["job"])
+    table.pool.job_queue.update(table.pool.jobs["job"])
     newcomer = table.miner(rate=RATE)
     for _ in range(12):
         slow.beats()

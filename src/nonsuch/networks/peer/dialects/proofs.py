@@ -16,9 +16,9 @@ from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.dialects.ledger import PROOF_SUBJECT, NextProof
 from nonsuch.networks.peer.dialects.messages import Block
 from nonsuch.networks.peer.dialects.proof_mistakes import explain_proofs
+from nonsuch.networks.peer.dialects.session import DialectSession
 from nonsuch.networks.peer.original import PROOFS_MAX, proves
 from nonsuch.networks.peer.server.shared_state import BasePeer
-from nonsuch.networks.peer.dialects.session import DialectSession
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.support.basics.token_buckets import Reports
 from nonsuch.work import presets

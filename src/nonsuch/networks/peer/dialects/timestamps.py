@@ -24,11 +24,11 @@ from datetime import datetime, timedelta, tzinfo
 
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.dialects.messages import Entry
+from nonsuch.networks.peer.dialects.session import DialectSession
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.dialects.transaction_identity import key_of, shown_date
 from nonsuch.networks.peer.server.clock_skew import FAR_SECONDS, format_span
 from nonsuch.networks.peer.server.shared_state import BasePeer
-from nonsuch.networks.peer.dialects.session import DialectSession
 from nonsuch.support.basics.token_buckets import Reports
 
 STEP = timedelta(microseconds=1)

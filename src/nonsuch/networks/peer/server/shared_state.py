@@ -223,9 +223,7 @@ class BasePeer[S: PeerSession](Server[S]):
         advice = "the peer ignores its own address; correct it if you meant another peer"
         self.emit(facts.NeighbourIsSelf(link.name, link.configured_id, advice))
 
-    def _close_session(
-        self, session: S, reason: str, *, final: bool, is_news: bool = True
-    ) -> None:
+    def _close_session(self, session: S, reason: str, *, final: bool, is_news: bool = True) -> None:
         """A peer with other rules or another dialect calls again every few seconds."""
         if is_news and session.link is None and session.role != "peer":
             is_news = self._refusals.is_news(self.now, (host_of(session.address), reason))

@@ -89,7 +89,7 @@ class BatchScenario(FaultScenario[BaseStory]):
         self.end_faults()
         self.after(1.0, self._resume_all_jobs)
         self.wait_until(lambda: not self.progress(), MENDED_SECONDS, "requests have no reply")
-        if UNREAD.job in self.world.core_of("pool", Pool).clients.answers.gone:
+        if UNREAD.job in self.world.core_of("pool", Pool).client_jobs.finished.gone:
             raise Broken("the batches of others have deleted the only answer of a user")
         if self._settings is SETTINGS[-1]:
             self._check_urgent_jobs()

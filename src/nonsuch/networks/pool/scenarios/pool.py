@@ -347,7 +347,7 @@ class PoolScenario(FaultScenario[PoolStory]):
         seconds = QUICK_SECONDS if self._is_fast_and_honest else STILL_SECONDS
         if not self.world.run_until(lambda: not self.progress(), seconds):
             # A full queue of audits holds back all miners. Only tiny limits lead to that.
-            waiting = len(self.world.core_of("pool", Pool).desk.waiting)
+            waiting = len(self.world.core_of("pool", Pool).audit_queue.waiting)
             more = STILL_SECONDS if waiting >= self._settings.audits_max else 0.0
             self.wait_until(lambda: not self.progress(), more, f"11 nonces take over {seconds:g} s")
         self.note_held("a small job finishes beside endless ones")
@@ -390,8 +390,8 @@ class PoolScenario(FaultScenario[PoolStory]):
         self._add_client(_Case("client-modest", Submit("modest", form, 0, 2**60), ()), stays=False)
         world.run(world.seconds + 1.0)
         pool, hashes = world.core_of("pool", Pool), Counter[str]()
-        world.run_until(lambda: pool.roster.rate_of("").rate > 0, STILL_SECONDS)  # After trials.
-        work = pool.roster.rate_of("").rate * FAIR_SECONDS * (SHARDS_A_LEASE if has_relays else 1)
+        world.run_until(lambda: pool.miners.rate_of("").rate > 0, STILL_SECONDS)  # After trials.
+        work = pool.miners.rate_of("").rate * FAIR_SECONDS * (SHARDS_A_LEASE if has_relays else 1)
         before = {job: job.tried for job in pool.jobs.values()}
         while hashes.total() <= work:  # `bound_waits` ends this loop if the jobs stand still.
             world.run(world.seconds + 1.0)
@@ -626,7 +626,7 @@ class PoolScenario(FaultScenario[PoolStory]):
         elif name == "pool" and isinstance(message, Status) and message.proofs:
             self._check_first_proofs(message)
         elif name == "pool" and isinstance(message, Lease) and self._has_snapshots:
-            for job in self.world.core_of(name, Pool).clients.open.values():
+            for job in self.world.core_of(name, Pool).client_jobs.open.values():
                 job.written = SNAPSHOT_RECORDS  # As after hours: the next record is a snapshot.
 
     def check_restart(self, name: str) -> None:
@@ -670,7 +670,7 @@ class PoolScenario(FaultScenario[PoolStory]):
         """
         pool = self.world.core_of("pool", Pool)
         self._check_references(pool)
-        audited = {audit.job for audit in {*pool.desk}.difference(pool.desk.waiting)}
+        audited = {audit.job for audit in {*pool.audit_queue}.difference(pool.audit_queue.waiting)}
         has_rare_turns = self._is_shared or self._relay_count > 0
         for job in pool.jobs.values():
             is_excused = job in audited or self._judge.is_paused(job.id)

@@ -81,11 +81,11 @@ class AuditPolicy:
         self._update_miner_rate(lease, count)
         lease.count_tried(min(count, lease.shard.count))
         miner.await_hashing(lease, pool.now)
-        pool.roster.update_idle(miner)
+        pool.miners.update_idle(miner)
         assert lease.quota is not None, "miners without evidence get no slow job"
         then = partial(self._on_result_hashed, lease, result)
         check = SlowResult(lease.job, nonces, result.nonces, lease.quota.limit, then)
-        pool.checks.add(lease.number, check, is_known=lease.is_as_good_as_done)
+        pool.slow_hashes.add(lease.number, check, is_known=lease.is_as_good_as_done)
 
     def _on_result_hashed(self, lease: LeaseRecord, result: messages.Result, fault: str) -> None:
         if fault:
@@ -117,26 +117,26 @@ class AuditPolicy:
     def _update_miner_rate(self, lease: LeaseRecord, count: int) -> None:
         pool = self._pool
         shows_rate = pool.shard_size.shows_rate(lease, count, pool.now)
-        pool.roster.on_result(lease, count, pool.now, shows_rate=shows_rate)
+        pool.miners.on_result(lease, count, pool.now, shows_rate=shows_rate)
 
     def on_searched(self, event: Searched) -> None:
         """A search of the pool has ended, which may be its audit."""
-        desk, audit = self._pool.desk, self._pool.desk.own
-        if audit is None or desk.task != event.task:
+        audit_queue, audit = self._pool.audit_queue, self._pool.audit_queue.own
+        if audit is None or audit_queue.task != event.task:
             return
-        if (seconds := self._pool.now - desk.own_began_at) > 0:
-            desk.own_rates[audit.job.function] = (event.stop - audit.start) / seconds
+        if (seconds := self._pool.now - audit_queue.own_began_at) > 0:
+            audit_queue.own_rates[audit.job.function] = (event.stop - audit.start) / seconds
         then = partial(self._finish_own_audit, audit, messages.Result(0, event.stop, event.nonces))
         if audit.job.is_slow and event.nonces:
             nonces = range(audit.start, audit.stop)
             check = SlowResult(audit.job, nonces, event.nonces, audit.quota.limit, then)
-            self._pool.checks.add(OWN, check, is_known=True)
+            self._pool.slow_hashes.add(OWN, check, is_known=True)
         else:
             then("")
 
     def _finish_own_audit(self, audit: Audit, result: messages.Result, fault: str) -> None:
         assert not fault, f"the pool's own search is wrong: {fault}"
-        self._pool.desk.own = None
+        self._pool.audit_queue.own = None
         job = audit.job
         scan = validate_result(job, audit.quota, audit.start, audit.stop, result, self._rehash)
         self._pool.merge_nonces(job, scan)
@@ -157,7 +157,7 @@ class AuditPolicy:
         self._pool.searchers[entry.job].add(miner.standing)
         count, stands_for = entry.stop - entry.start, lease.stands_for if lease else 0
         # If all nonces are shares, the pool has hashed them all.
-        is_optional = stands_for and self._pool.desk.fraction(miner) < 1
+        is_optional = stands_for and self._pool.audit_queue.fraction(miner) < 1
         is_tiny = entry.job.total <= SHARES_EXPECTED or is_optional
         if is_tiny and len(scan.shares) == count:
             nonces = None
@@ -175,7 +175,7 @@ class AuditPolicy:
             audit.holds = scan.doubtful or is_suspect or stands_for > 0
             audit.stands_for = stands_for
             audit.is_express = lease is not None and lease.is_express
-            self._pool.desk.add(audit)
+            self._pool.audit_queue.add(audit)
         else:
             self._save_done_shard(entry)
 
@@ -188,8 +188,8 @@ class AuditPolicy:
     def _audit_range(self, miner: MinerRecord, entry: Unaudited, *, doubtful: bool) -> range | None:
         """Which nonces of a shard are searched again: none, all, or a piece."""
         pool, count = self._pool, entry.stop - entry.start
-        fraction = pool.desk.fraction(miner)
-        pieces = pool.desk.piece_count(miner, entry.job, count, fraction)
+        fraction = pool.audit_queue.fraction(miner)
+        pieces = pool.audit_queue.piece_count(miner, entry.job, count, fraction)
         if not self._decide_on_audit(miner, fraction, pieces, entry) and not doubtful:
             return None
         index = pool.rng.randrange(pieces) if pieces > 1 else 0
@@ -199,7 +199,7 @@ class AuditPolicy:
     def _decide_on_audit(
         self, miner: MinerRecord, fraction: float, pieces: int, entry: Unaudited
     ) -> bool:
-        standing, job, desk = miner.standing, entry.job, self._pool.desk
+        standing, job, audit_queue = miner.standing, entry.job, self._pool.audit_queue
         if pieces > 1 or not fraction or job.is_slow:
             standing.forget_oldest(UNAUDITED_KEPT_MAX)
         standing.since_audit += 1
@@ -212,8 +212,8 @@ class AuditPolicy:
             return False
         count = (entry.stop - entry.start) // pieces
         # Many slots outrun the auditors as a fast one does, although each shard is short enough.
-        is_cluster = miner.speed.slots > 1 and not (drift.suspicious or desk.is_fixed(miner))
-        if (pieces > 1 or is_cluster) and desk.is_behind(miner, job, count):
+        is_cluster = miner.speed.slots > 1 and not (drift.suspicious or audit_queue.is_fixed(miner))
+        if (pieces > 1 or is_cluster) and audit_queue.is_behind(miner, job, count):
             return False
         standing.since_audit = 0
         if pieces == 1 and not job.is_slow:
@@ -242,7 +242,7 @@ class AuditPolicy:
         verdict = audit.verdict(scan, blind=auditor is not None and not auditor.evidence)
         if auditor is not None and not self._is_conclusive(audit, auditor, scan, verdict):
             return
-        self._pool.desk.finish(audit)
+        self._pool.audit_queue.finish(audit)
         if verdict.suspect_missed:
             self._on_audit_failed(audit, scan, verdict.suspect_missed, auditor)
         else:
@@ -264,7 +264,7 @@ class AuditPolicy:
             return True
         if verdict.auditor_missed:
             # The auditor has left something out, so its audit does not clear the suspect.
-            self._pool.desk.put_back(audit)
+            self._pool.audit_queue.put_back(audit)
             return False
         # Two miners that search nothing of a slow job agree, and neither result is doubtful.
         drift = auditor.standing.slow_drift
@@ -274,7 +274,7 @@ class AuditPolicy:
             or audit.scan.doubtful
             or (audit.holds and audit.job.is_slow and is_stranger)
         ):
-            self._pool.desk.repeat_in_pool(audit, auditor, scan)
+            self._pool.audit_queue.repeat_in_pool(audit, auditor, scan)
             return False
         return True
 
@@ -326,7 +326,7 @@ class AuditPolicy:
         standing.caught = True
         pool.counts["cheats"] += 1
         pool.reports.catches.append((pool.now, miner.peer))
-        pool.changes += [(audit.job, None) for audit in pool.desk.drop(suspect=miner)]
+        pool.changes += [(audit.job, None) for audit in pool.audit_queue.drop(suspect=miner)]
         redone = self._void_unaudited_shards(miner)
         shares, expected = standing.shares
         name, address, results = miner.name, miner.address, miner.results

@@ -184,8 +184,8 @@ class AuditQueue:
     rate of its latest one in hashes a second, by `Job.function`.
     """
 
-    def __init__(self, settings: PoolSettings, roster: ConnectedMiners) -> None:
-        self._settings, self._roster = settings, roster
+    def __init__(self, settings: PoolSettings, miners: ConnectedMiners) -> None:
+        self._settings, self._miners = settings, miners
         self.waiting: list[Audit] = []
         self.of_trials: list[Audit] = []
         self._account = Account()
@@ -278,7 +278,7 @@ class AuditQueue:
         audit.suspect.standing.audits[audit.is_express] += change
         if audit.holds:
             audit.suspect.standing.doubted += change
-            self._roster.update_idle(audit.suspect)
+            self._miners.update_idle(audit.suspect)
 
     def put_back(self, audit: Audit) -> None:
         """The auditor was lost, or is not believed: this audit is the next again."""
@@ -325,7 +325,7 @@ class AuditQueue:
 
     def _needs_the_pool(self, audit: Audit, now: float) -> bool:
         """Whether no miner can do the audit, or none has taken it in time."""
-        miners = islice(self._roster.miners.values(), CANDIDATES_MAX)
+        miners = islice(self._miners.by_peer.values(), CANDIDATES_MAX)
         auditors = (miner for miner in miners if miner.is_able and self.can_audit(miner, audit))
         return now >= self.deadline_of(audit) or not any(auditors)
 
@@ -374,7 +374,7 @@ class AuditQueue:
         """Whether this is another miner that has passed, has the evidence, and can search it."""
         suspect, job = audit.suspect, audit.job
         # A miner that has connected again has a new record, and must not audit itself.
-        if miner is self._roster.lives.get(suspect.life, suspect) or audit.losses >= LOSSES_MAX:
+        if miner is self._miners.lives.get(suspect.life, suspect) or audit.losses >= LOSSES_MAX:
             return False
         has_evidence = miner.evidence or not suspect.evidence
         return has_evidence and miner.can_search(job) and not self.trial_due(miner, job)
@@ -411,7 +411,7 @@ class AuditQueue:
     def _audit_length_max(self, job: Job) -> float:
         """How many shard times an audit may take, for the nonces that its job very likely needs."""
         free = min(job.book.free, PROOF_PART * job.proof_work)
-        rate = self._roster.rate_of(job.function).rate
+        rate = self._miners.rate_of(job.function).rate
         shards_left = free / (rate * self._settings.shard_seconds) if rate else math.inf
         # It may have to wait for an audit that is as long, so it gets half of the time.
         return min(SHARDS_AN_AUDIT_MAX, max(LAST_AUDIT_PART, shards_left / 2))
@@ -423,9 +423,9 @@ class AuditQueue:
 
     def _others_rate_and_slots(self, suspect: MinerRecord, job: Job) -> tuple[float, int]:
         """Hashes a second and slots of all other miners together; 0.0 if none is measured."""
-        total, speed = self._roster.rate_of(job.function), suspect.speed
+        total, speed = self._miners.rate_of(job.function), suspect.speed
         rate, slots, own = total.rate, total.slots, speed.by_function.get(job.function)
-        if self._roster.miners.get(suspect.peer) is suspect and own:
+        if self._miners.by_peer.get(suspect.peer) is suspect and own:
             rate, slots = rate - own * speed.slots, slots - speed.slots
         shown = slots > 0 and rate > RATE_PART_MIN * total.rate
         return (rate, slots) if shown else (0.0, 0)

@@ -91,7 +91,7 @@ class ClientJobs:
     def __init__(self, pool: JobLifecycle) -> None:
         self.pool = pool
         self.open: dict[str, ClientJob] = {}
-        self.answers = FinishedJobs(pool)
+        self.finished = FinishedJobs(pool)
         self.aside: dict[str, tuple[records.JobOpened, str]] = {}
         """The jobs that are set aside, with the reasons."""
         self.watched = defaultdict[int, OrderedDict[ClientJob, None]](OrderedDict)
@@ -108,13 +108,13 @@ class ClientJobs:
             raise self.refusal(peer, submit, pool.settings.refuses_jobs)
         opened = _job_opened_record(peer, submit)
         self._refuse_if_set_aside(peer, submit)
-        existing = pool.jobs.get(submit.job) or self.answers.kept.get(submit.job)
+        existing = pool.jobs.get(submit.job) or self.finished.kept.get(submit.job)
         if existing is not None:
             if (existing.opened.question, existing.opened.stays) != (opened.question, opened.stays):
                 raise self.refusal(peer, submit, messages.ID_IN_USE)
             self.watch(peer, messages.Watch(submit.job), fetches=not submit.detached)
             return
-        if submit.again and (gone := self.answers.gone.get(submit.job)) and not gone.expired:
+        if submit.again and (gone := self.finished.gone.get(submit.job)) and not gone.expired:
             raise self.refusal(peer, submit, CANCELLED, "cancelled")
         if limit := self.limits.refusal(opened, len(self.watched.get(peer.number, ()))):
             raise self.refusal(peer, submit, f"job limit {limit}; try again later", "later")
@@ -122,7 +122,7 @@ class ClientJobs:
             puzzle = validate_job(opened, pool.settings)
         except LocalError as error:
             raise self.refusal(peer, submit, str(error)) from None
-        self.answers.forget(submit.job)
+        self.finished.forget(submit.job)
         job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number, puzzle=puzzle)
         if peer.is_transient:
             job.make_transient(peer, submit.label)
@@ -135,14 +135,14 @@ class ClientJobs:
     def watch(self, peer: PoolSession, watch: messages.Watch, *, fetches: bool = True) -> None:
         """Send progress and the answer of a job to this peer; at once if the job is done."""
         pool = self.pool
-        job = self.answers.kept.get(watch.job) or self._find_open_job(peer, watch)
+        job = self.finished.kept.get(watch.job) or self._find_open_job(peer, watch)
         if watch.describe:
             pool.send(peer.number, job.opened.question)
         if isinstance(job, records.JobClosed):
             pool.send(peer.number, job.status)
             pool.send(peer.number, job.answer)
             if fetches:
-                self.answers.mark_fetched(watch.job, peer.person)
+                self.finished.mark_fetched(watch.job, peer.person)
         else:
             job.add_watcher(peer, fetches=fetches)
             job.send_status(peer.number)
@@ -166,11 +166,11 @@ class ClientJobs:
         if withdraw.job in self.aside:
             self._cancel_set_aside_job(peer, withdraw)
             return
-        name, answers = withdraw.job, self.answers
-        if withdraw.final and name in answers.kept:
-            answers.mark_fetched(name, peer.person)
-        elif withdraw.final and not (name in self.pool.jobs or name in answers.gone):
-            answers.mark_gone(records.JobGone(name, expired=False, user=peer.user))
+        name, finished = withdraw.job, self.finished
+        if withdraw.final and name in finished.kept:
+            finished.mark_fetched(name, peer.person)
+        elif withdraw.final and not (name in self.pool.jobs or name in finished.gone):
+            finished.mark_gone(records.JobGone(name, expired=False, user=peer.user))
         job = self._find_open_job(peer, withdraw)
         self._require_access(peer, withdraw, job.opened)
         job.add_watcher(peer, fetches=False)
@@ -191,7 +191,7 @@ class ClientJobs:
         pool, name = self.pool, withdraw.job
         self._require_access(peer, withdraw, self.aside[name][0])
         opened, _ = self.aside.pop(name)
-        self.answers.mark_gone(records.JobGone(name, expired=False, user=opened.user))
+        self.finished.mark_gone(records.JobGone(name, expired=False, user=opened.user))
         pool.send(peer.number, messages.Ended(name, "withdrawn", "cancelled"))
         pool.emit(facts.JobEnded(name, "withdrawn", peer.name, peer.address))
 
@@ -212,9 +212,9 @@ class ClientJobs:
         if job := self.open.get(request.job):
             return job
         self._refuse_if_set_aside(peer, request)
-        if request.job in self.answers.kept:
+        if request.job in self.finished.kept:
             raise self.refusal(peer, request, "this job is already done", "done")
-        gone = self.answers.gone.get(request.job)
+        gone = self.finished.gone.get(request.job)
         if gone is None:
             raise self.refusal(peer, request, "this pool has no job with this id", "unknown")
         if gone.expired:
@@ -256,9 +256,9 @@ class ClientJobs:
         pool = self.pool
         pool.replace(LIFE_SUBJECT, records.Life(replay.life + 1))
         for gone in replay.gone.values():
-            self.answers.remember(gone)
+            self.finished.remember(gone)
         for closed in replay.closed.values():
-            self.answers.keep(closed, pool.next_order())
+            self.finished.keep(closed, pool.next_order())
         for saved in replay.open.values():
             if not saved.opened.stays:
                 pool.replace(JOB_SUBJECT + saved.opened.job, None)
@@ -272,7 +272,7 @@ class ClientJobs:
                 self._restore_job(saved, puzzle)
         pool.record_and_answer()
         if replay.count:
-            pool.emit(facts.Restored(len(pool.jobs), len(self.answers.kept), replay.count))
+            pool.emit(facts.Restored(len(pool.jobs), len(self.finished.kept), replay.count))
 
     def _restore_job(self, saved: records.OpenJob, puzzle: Puzzle) -> None:
         job = self.open[saved.opened.job] = ClientJob(self, saved.opened, saved.done, puzzle=puzzle)
@@ -342,7 +342,7 @@ class ClientJob(Job):
     def _snapshot_record(self) -> records.JobSnapshot:
         """What a restart needs. A shard that waits for an audit, even of a piece, is not done."""
         done = RangeSet(self.book.done)
-        for audit in self._pool.desk:
+        for audit in self._pool.audit_queue:
             if audit.job is self:
                 done.remove(audit.entry.start, audit.entry.stop)
         parts = tuple((part.start, part.stop - part.start) for part in done)
@@ -358,7 +358,7 @@ class ClientJob(Job):
             self.id,
             opened.first,
             opened.last,
-            miners=len(pool.roster.miners),
+            miners=len(pool.miners.by_peer),
             message=self.label or message,
             preset="" if self.label else preset,
             client=client.name,
@@ -401,7 +401,7 @@ class ClientJob(Job):
 
     def _confirmed_stop(self) -> int:
         """The first nonce that is not searched, or whose audit is open."""
-        book, audits = self.book, self._pool.desk if self.audits else ()
+        book, audits = self.book, self._pool.audit_queue if self.audits else ()
         audited = (audit.entry.start for audit in audits if audit.job is self)
         gap = next(iter(book.done.gaps(book.start, book.stop)), range(book.stop, book.stop))
         return min([gap.start, *audited])
@@ -415,7 +415,7 @@ class ClientJob(Job):
             del self._jobs.watched[number][self]
             self._jobs.due[number].pop(self, None)
         if self.ended and not self.is_transient:
-            self._jobs.answers.mark_gone(records.JobGone(self.id, expired=False, user=self.user))
+            self._jobs.finished.mark_gone(records.JobGone(self.id, expired=False, user=self.user))
         if self.ended:
             self._notify_watchers(messages.Ended(self.id, self.ended, "cancelled"))
             node = self.flow if self.ended_by[1] in ("", self.flow) else ""
@@ -432,7 +432,7 @@ class ClientJob(Job):
         pool.counts["finished"] += 1
         if not self.is_transient:
             pool.replace(self._subject, closed)
-            self._jobs.answers.keep(closed, self.order)
+            self._jobs.finished.keep(closed, self.order)
         status = closed.status
         self._notify_watchers(status, closed.answer)
         digest = "" if nonce is None else self.hasher.prove(nonce).hexdigest

@@ -121,7 +121,7 @@ class ConnectedMiners:
     """
 
     def __init__(self, pool: str = "") -> None:
-        self.miners: dict[int, MinerRecord] = {}
+        self.by_peer: dict[int, MinerRecord] = {}
         self.lives: dict[object, MinerRecord] = {}
         self.people = BoundedDict[str, str](PEOPLE_MAX)
         self.idle: dict[int, MinerRecord] = {}
@@ -172,7 +172,7 @@ class ConnectedMiners:
     def rates(self) -> dict[str, float]:
         """Hashes a second by the function that each miner searched last, highest first: O(n)."""
         sums: dict[str, float] = {}
-        for miner in self.miners.values():
+        for miner in self.by_peer.values():
             if miner.state != "silent" and (rate := miner.speed.measured_rate):
                 sums[miner.speed.function] = sums.get(miner.speed.function, 0.0) + rate
         return dict(sorted(sums.items(), key=lambda pair: -pair[1])[:KINDS_MAX])
@@ -209,7 +209,7 @@ class ConnectedMiners:
         """A job has ended. Returns the miners that know its puzzle."""
         self.declines.pop(job.id, None)
         informed: list[MinerRecord] = []
-        for miner in self.miners.values():
+        for miner in self.by_peer.values():
             if job.id in miner.known_jobs or job.id in miner.declined:
                 miner.known_jobs.pop(job.id, None)
                 miner.declined.discard(job.id)
@@ -229,7 +229,7 @@ class ConnectedMiners:
         miner.can_stop, miner.takes_express = peer.can_stop, hello.takes_express
         # The margin is for an express lease, and for one whose `Revoke` was lost.
         miner.stack_max = min(hello.leases_max, messages.LEASES_STACKED_MAX) - 2 if evidence else 0
-        peer.miner = self.miners[number] = miner
+        peer.miner = self.by_peer[number] = miner
         self._update_miner_totals(miner, 1)
         self.update_idle(miner)
         return miner
@@ -278,7 +278,7 @@ class ConnectedMiners:
 
     def remove_miner(self, miner: MinerRecord) -> None:
         """Remove a miner; its connection may still be open."""
-        del self.miners[miner.peer]
+        del self.by_peer[miner.peer]
         self._idle_list_of(miner).pop(miner.peer, None)
         self.express.pop(miner.peer, None)
         self._names.give_back(miner.name)
@@ -385,15 +385,15 @@ class ConnectedMiners:
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
-        for number, miner in self.miners.items():
+        for number, miner in self.by_peer.items():
             idle = number in self._idle_list_of(miner)
             assert idle <= miner.has_room, "an idle miner has no free slot"
             assert miner.load == len(miner.leases) - (miner.express is not None)
             assert miner.ahead.keys() <= miner.leases.keys()
             assert all(lease.began_at is None for lease in miner.ahead.values())
-        assert all(miner.peer in self.miners for miner in self.all_idle)
-        active = [miner for miner in self.miners.values() if miner.state != "silent"]
-        assert self.silent == len(self.miners) - len(active)
+        assert all(miner.peer in self.by_peer for miner in self.all_idle)
+        active = [miner for miner in self.by_peer.values() if miner.state != "silent"]
+        assert self.silent == len(self.by_peer) - len(active)
         assert self.slots == sum(miner.speed.slots for miner in active)
         speeds = (miner.speed for miner in active)
         shown = (speed.slots for speed in speeds if speed.measured)
@@ -405,5 +405,5 @@ class ConnectedMiners:
         for function, total in self._rates.items():
             members = (miner.speed for miner in active if function in miner.speed.by_function)
             assert total.slots == sum(speed.slots for speed in members)
-        assert len({miner.name for miner in self.miners.values()}) == len(self.miners)
-        assert all(self.miners.get(miner.peer) is miner for miner in self.lives.values())
+        assert len({miner.name for miner in self.by_peer.values()}) == len(self.by_peer)
+        assert all(self.by_peer.get(miner.peer) is miner for miner in self.lives.values())

@@ -66,9 +66,8 @@ OVERDUE_FACTOR = 10.0
 class JobLifecycle(Server[PoolSession]):
     """The open `jobs` and `leases` of a pool. `number` is that of the latest lease.
 
-    `roster` has the miners, `desk` the open audits, and `checks` the results not yet hashed.
-    `dispatcher` is the queue of jobs. `changes` are the jobs that the present event has changed,
-    each with its new record, if any. The `active` jobs have had a lease since the last round.
+    `changes` are the jobs that the present event has changed, each with its new record, if any.
+    The `active` jobs have had a lease since the last round.
     """
 
     def __init__(self, settings: PoolSettings, rng: random.Random) -> None:
@@ -80,12 +79,14 @@ class JobLifecycle(Server[PoolSession]):
         )
         self.settings = settings
         self.rng = rng
-        self.roster = ConnectedMiners(settings.name)
-        self.desk = AuditQueue(settings, self.roster)
-        self.checks = SlowHashQueue(self.roster, self.search)
-        self.shard_size = ShardSize(settings, self.roster, self.desk, self.checks.spacing)
-        self.dispatcher = self._create_job_queue()
-        self.fair_share = self.dispatcher.fair_share
+        self.miners = ConnectedMiners(settings.name)
+        self.audit_queue = AuditQueue(settings, self.miners)
+        self.slow_hashes = SlowHashQueue(self.miners, self.search)
+        self.shard_size = ShardSize(
+            settings, self.miners, self.audit_queue, self.slow_hashes.spacing
+        )
+        self.job_queue = self._create_job_queue()
+        self.fair_share = self.job_queue.fair_share
         self.jobs: dict[str, Job] = {}
         self.active: dict[str, Job] = {}
         self.audited: dict[str, Job] = {}
@@ -94,7 +95,12 @@ class JobLifecycle(Server[PoolSession]):
         self._unvisited: list[str] = []
         self.leases: dict[int, LeaseRecord] = {}
         self.reports = LeaseReports(
-            self, self.roster, self.fair_share, self.desk, self.leases, is_watched=settings.watched
+            self,
+            self.miners,
+            self.fair_share,
+            self.audit_queue,
+            self.leases,
+            is_watched=settings.watched,
         )
         self.number = self._task = self._order = 0
         self.requeues: Counter[str] = Counter()
@@ -105,7 +111,7 @@ class JobLifecycle(Server[PoolSession]):
         self._round_at = math.inf
 
     def _create_job_queue(self) -> JobQueue:
-        return JobQueue(self.settings, self.roster, self.shard_size)
+        return JobQueue(self.settings, self.miners, self.shard_size)
 
     def open_job(self, job: Job, record: JobOpened | None = None) -> None:
         """Add a job. Miners may get leases of it before its record is on disk."""
@@ -114,7 +120,7 @@ class JobLifecycle(Server[PoolSession]):
             self._forget_job(earlier)
         job.order = self.next_order()
         self.jobs[job.id] = job
-        self.dispatcher.update(job)
+        self.job_queue.update(job)
         self.changes.append((job, record))
         self._note_if_proved(job)  # The pool may have hashed its last nonce itself.
 
@@ -129,7 +135,7 @@ class JobLifecycle(Server[PoolSession]):
         A paused job loses no work: miners finish the shards that they have begun.
         """
         job.paused = True  # It leaves the queue with its old priority.
-        self.dispatcher.update(job)
+        self.job_queue.update(job)
         job.paused, job.priority = paused, priority
         if paused:
             for lease in [self.leases[number] for number in job.book.open]:
@@ -137,7 +143,7 @@ class JobLifecycle(Server[PoolSession]):
                     self.revoke(lease.number)
                     job.book.give_back(lease.number)
                     self.reports.released(lease)
-        self.dispatcher.update(job)
+        self.job_queue.update(job)
 
     # 1. Cut and lease.
 
@@ -147,16 +153,16 @@ class JobLifecycle(Server[PoolSession]):
         `Scheduler.refill` calls this: after a message of the miner, and for each idle miner at the
         end of an event.
         """
-        dispatcher = self.dispatcher
-        job = dispatcher.next_job(miner)
+        job_queue = self.job_queue
+        job = job_queue.next_job(miner)
         if job is not None and self.is_too_far(miner, job):
             self._ping(miner, job)
-            others = dispatcher.other_jobs(miner)
+            others = job_queue.other_jobs(miner)
             job = next((other for other in others if not self.is_too_far(miner, other)), None)
         if job is None or self.has_whole_trial(miner, job):
             return False
-        count = self.shard_size.nonces(job, miner, dispatcher.nonces_to_divide(job, miner.speed))
-        if not miner.has_room and not dispatcher.may_prefetch(job, miner.speed, count):
+        count = self.shard_size.nonces(job, miner, job_queue.nonces_to_divide(job, miner.speed))
+        if not miner.has_room and not job_queue.may_prefetch(job, miner.speed, count):
             return False
         self.fair_share.take_turn(job, miner, count)
         miner.shard_credit -= miner.speed.slot_seconds(job, count) or math.inf
@@ -165,7 +171,7 @@ class JobLifecycle(Server[PoolSession]):
 
     def has_whole_trial(self, miner: MinerRecord, job: Job) -> bool:
         """Whether the miner holds all the leases that it needs for its trial's stage."""
-        if not self.desk.trial_due(miner, job):
+        if not self.audit_queue.trial_due(miner, job):
             return False
         held = sum(lease.stands_for > 0 for lease in miner.leases.values())
         left = miner.standing.trial_of(job).leases_left(miner.speed.slots, self.counts["cheats"])
@@ -175,7 +181,7 @@ class JobLifecycle(Server[PoolSession]):
         """Whether the job should do without it. An old job takes all: near miners may pretend."""
         distance = miner.speed.distance
         is_young = self.now - job.began_at < OVERDUE_FACTOR * distance
-        return is_young and distance > self.dispatcher.distance_max(job, miner.speed)
+        return is_young and distance > self.job_queue.distance_max(job, miner.speed)
 
     def _ping(self, miner: MinerRecord, job: Job) -> None:
         """Measure an idle miner's lag again, or one pause would keep it from all short jobs.
@@ -187,14 +193,14 @@ class JobLifecycle(Server[PoolSession]):
             number = self.number = self.number + 1
             miner.ping = number, self.now + miner.speed.slot_seconds(job, 1)
             puzzle = job.opened.puzzle if miner.note_puzzle(job, number, self.now) else None
-            bits = self.checks.quota(job, 1).bits
+            bits = self.slow_hashes.quota(job, 1).bits
             self.send(
                 miner.peer, messages.Lease(number, job.id, job.book.start, 1, bits, None, puzzle)
             )
 
     def lease_express(self, job: Job, miner: MinerRecord) -> None:
         """Lease a small shard of a short job. The miner searches it at once, even if it is busy."""
-        left = self.dispatcher.nonces_to_divide(job, miner.speed)
+        left = self.job_queue.nonces_to_divide(job, miner.speed)
         count = self.shard_size.express_nonces(job, miner, left)
         self._send_lease(job, self._allocate_shard(job, count, miner), miner, is_express=True)
 
@@ -202,9 +208,11 @@ class JobLifecycle(Server[PoolSession]):
         if not job.book.returned:
             job.progressed_at = self.now
         self.number += 1
-        shard = job.book.lease(self.number, count, lowest_nonce(self.desk.trial_due(miner, job)))
+        shard = job.book.lease(
+            self.number, count, lowest_nonce(self.audit_queue.trial_due(miner, job))
+        )
         assert shard is not None, "a job in the queue has free nonces"
-        self.dispatcher.update(job)
+        self.job_queue.update(job)
         return shard
 
     def lease_copy(
@@ -214,19 +222,19 @@ class JobLifecycle(Server[PoolSession]):
         self.number += 1
         self.counts["copies"] += 1
         shard = lease.job.book.copy(self.number, lease.number)
-        self.dispatcher.update(lease.job)
+        self.job_queue.update(lease.job)
         self._send_lease(lease.job, shard, miner, is_express=is_express)
 
     def lease_audit(self, audit: Audit, miner: MinerRecord, *, is_express: bool = False) -> None:
         """Let a miner search nonces again. They stay done meanwhile."""
         self.number += 1
-        self.desk.leased[self.number] = audit
+        self.audit_queue.leased[self.number] = audit
         shard = Shard(audit.start, audit.stop, [])
         self._send_lease(audit.job, shard, miner, audit, is_express=is_express)
         if not is_express:
             seconds = miner.speed.slot_seconds(audit.job, audit.count) or math.inf
             miner.shard_credit = min(seconds, self.settings.shard_seconds)
-        self.roster.update_idle(miner)
+        self.miners.update_idle(miner)
 
     def _send_lease(
         self,
@@ -241,7 +249,7 @@ class JobLifecycle(Server[PoolSession]):
         number, now, start, count = self.number, self.now, shard.start, shard.count
         seconds, quota = miner.speed.slot_seconds(job, count), None
         if miner.evidence:
-            quota = self.checks.quota(job, count) if audit is None else audit.quota
+            quota = self.slow_hashes.quota(job, count) if audit is None else audit.quota
         if audit is not None:
             # An audit gets no copy, and the job waits for it: so it gets no more time than the
             # first search had.
@@ -252,7 +260,7 @@ class JobLifecycle(Server[PoolSession]):
         lease = self.leases[number] = LeaseRecord(
             number, job, shard, miner, quota, now, start, shard.stop, seconds, audit is not None
         )
-        lease.is_express, lease.stands_for = is_express, self.desk.trial_due(miner, job)
+        lease.is_express, lease.stands_for = is_express, self.audit_queue.trial_due(miner, job)
         work = count if job.until is None else job.work
         lease.likely_seconds = (seconds or math.inf) * min(1, work / count)
         self.active[job.id] = job
@@ -276,9 +284,9 @@ class JobLifecycle(Server[PoolSession]):
         audit = self.close_lease(lease)
         if audit is None:
             job.book.give_back(lease.number)
-            self.dispatcher.update(job)
+            self.job_queue.update(job)
         else:
-            self.desk.put_back(audit)
+            self.audit_queue.put_back(audit)
         miner.owed += 1  # Its result may still arrive.
         # The message with the puzzle may be lost, so the next lease sends the puzzle again. But
         # behind another copy of a long puzzle, each further lease would come too late as well.
@@ -306,7 +314,7 @@ class JobLifecycle(Server[PoolSession]):
     def take_decline(self, miner: MinerRecord, decline: messages.Decline) -> bool:
         """A miner declines a job, which may have ended meanwhile. Returns whether it had leases."""
         job = self.jobs.get(decline.job) or self.audited.get(decline.job)
-        if job is None or not self.roster.decline(miner, job):
+        if job is None or not self.miners.decline(miner, job):
             return False
         if decline.cause != "code" or not job.cause:  # Users can mend the other causes.
             job.cause = decline.cause
@@ -333,7 +341,7 @@ class JobLifecycle(Server[PoolSession]):
         if not overdue:
             return
         for lease in overdue:
-            self.roster.slow_down(lease, self.now)
+            self.miners.slow_down(lease, self.now)
         if len(overdue) < len(begun):
             self._revoke_and_requeue(overdue, "overdue")
         else:
@@ -341,7 +349,7 @@ class JobLifecycle(Server[PoolSession]):
             seconds = self.now - overdue[0].since
             self.take_away(miner, "overdue", f"no result for {seconds:.0f} s")
         miner.begin_next(self.now)
-        self.roster.move_to_back(miner)
+        self.miners.move_to_back(miner)
 
     def _is_lease_overdue(self, lease: LeaseRecord) -> bool:
         # The limit follows the measured rate, so that a slow honest miner has enough time.
@@ -354,7 +362,7 @@ class JobLifecycle(Server[PoolSession]):
     def ignore_late(self, miner: MinerRecord, number: int) -> bool:
         """Ignore the result of a lease that has ended. Returns whether the miner owed one."""
         if number == miner.ping[0]:
-            self.roster.set_lag(miner, self.now - miner.ping[1])
+            self.miners.set_lag(miner, self.now - miner.ping[1])
             miner.ping = None, miner.ping[1]
             return True
         self.counts["late"] += 1
@@ -386,7 +394,7 @@ class JobLifecycle(Server[PoolSession]):
         before = job.best_shown
         job.has_shares |= scan.best is not None
         needless = job.merge(scan.shares, scan.best)
-        self.dispatcher.update(job)
+        self.job_queue.update(job)
         if job.best_shown is not before:
             job.report_best()
         for number in needless:
@@ -408,14 +416,14 @@ class JobLifecycle(Server[PoolSession]):
         """Make a miner stop a lease whose result is not needed any more."""
         lease = self.leases[number]
         audit, miner = self.close_lease(lease), lease.miner
-        self.roster.measure_lag(lease, self.now)
+        self.miners.measure_lag(lease, self.now)
         miner.begin_next(self.now)
         if miner.state == "gone" or lease.returned_at is not None:
             return audit
         miner.owed += 1
         self.send(miner.peer, messages.Revoke(number))
         if miner.can_stop:
-            self.roster.update_idle(miner)
+            self.miners.update_idle(miner)
         else:
             miner.draining += 1  # It gets no lease until it has finished this one.
         return audit
@@ -426,28 +434,28 @@ class JobLifecycle(Server[PoolSession]):
         if lease.tried:
             lease.count_tried(0)
         if lease.returned_at is not None:
-            self.checks.remove(lease.number)
+            self.slow_hashes.remove(lease.number)
         lease.miner.release(lease)
         self.fair_share.settle_charge(lease, self.now)
         if lease.is_express:
-            self.dispatcher.note_if_short(lease.job)
+            self.job_queue.note_if_short(lease.job)
         if lease.job.ended:
             self.changes.append((lease.job, None))
-        return self.desk.leased.pop(lease.number) if lease.is_audit else None
+        return self.audit_queue.leased.pop(lease.number) if lease.is_audit else None
 
     # 4. Search again.
 
     def search_again(self, job: Job, start: int, stop: int) -> int:
         """Free the nonces of a result that the pool no longer believes. Returns how many."""
         count = job.book.redo(start, stop)
-        self.dispatcher.update(job)
+        self.job_queue.update(job)
         return count
 
     def stop_own_audit(self, audit: Audit) -> Audit:
         """Stop the audit that the pool does itself: a miner does it now, or it is not needed."""
-        self.desk.own = None
-        if not self.checks.remove(OWN):  # Otherwise the search has ended.
-            self.do(Cancel(self.desk.task))
+        self.audit_queue.own = None
+        if not self.slow_hashes.remove(OWN):  # Otherwise the search has ended.
+            self.do(Cancel(self.audit_queue.task))
         return audit
 
     # 5. Answer.
@@ -468,9 +476,9 @@ class JobLifecycle(Server[PoolSession]):
         """Measure and report the jobs of this round, and find the short ones among them."""
         jobs = self._jobs_of_round()
         self.active = {job.id: job for job in jobs if job.book.open}
-        self.dispatcher.find_short_jobs(jobs)
+        self.job_queue.find_short_jobs(jobs)
         for job in jobs:
-            job.measure(self.now, len(self.jobs), has_miners=self.roster.able_for(job) > 0)
+            job.measure(self.now, len(self.jobs), has_miners=self.miners.able_for(job) > 0)
             job.report_progress()
             self.reports.count_proofs(job)
             self.reports.outline(job)
@@ -502,7 +510,7 @@ class JobLifecycle(Server[PoolSession]):
         self.active.pop(job.id, None)
         for standing in self.searchers.pop(job, ()):
             standing.forget_job(job)
-        for miner in self.roster.forget_job(job):
+        for miner in self.miners.forget_job(job):
             self.send(miner.peer, messages.Retire(job.id))
 
     def end_job(self, job: Job, reason: str) -> None:
@@ -519,24 +527,24 @@ class JobLifecycle(Server[PoolSession]):
     def stop_leasing(self, job: Job, reason: str) -> None:
         """A transient job then ends with its last open lease, or with a proof."""
         job.ended = reason
-        self.dispatcher.update(job)
+        self.job_queue.update(job)
         self.changes.append((job, None))
 
     def _drop_audits(self, job: Job) -> None:
-        desk = self.desk
-        desk.drop(job=job)
-        if desk.own is not None and desk.own.job is job:
-            desk.finish(self.stop_own_audit(desk.own))
-        for number, audit in list(desk.leased.items()):
+        audit_queue = self.audit_queue
+        audit_queue.drop(job=job)
+        if audit_queue.own is not None and audit_queue.own.job is job:
+            audit_queue.finish(self.stop_own_audit(audit_queue.own))
+        for number, audit in list(audit_queue.leased.items()):
             if audit.job is job:
                 self.revoke(number)
-                desk.finish(audit)
+                audit_queue.finish(audit)
 
     # The driver.
 
     def send(self, peer: int, message: object, *, at_once: bool = False) -> None:
         """Nothing that a miner gets depends on a record, so it does not wait for the disk."""
-        super().send(peer, message, at_once=at_once or peer in self.roster.miners)
+        super().send(peer, message, at_once=at_once or peer in self.miners.by_peer)
 
     def search(self, puzzle: Puzzle, nonces: range, goal: Goal) -> int:
         """Have the driver search these nonces. Returns the number of the task."""
@@ -561,7 +569,7 @@ class JobLifecycle(Server[PoolSession]):
 
     def remove_miner(self, miner: MinerRecord, cause: str) -> None:
         """A miner has left, or must. Its leases follow at the end of the event."""
-        self.roster.remove_miner(miner)
+        self.miners.remove_miner(miner)
         self._departures.append((miner, cause))
 
     def drop(

@@ -38,8 +38,8 @@ class JobQueue:
     leases, the shortest last.
     """
 
-    def __init__(self, settings: PoolSettings, roster: ConnectedMiners, size: ShardSize) -> None:
-        self._settings, self._roster, self._size = settings, roster, size
+    def __init__(self, settings: PoolSettings, miners: ConnectedMiners, size: ShardSize) -> None:
+        self._settings, self._miners, self._size = settings, miners, size
         self.fair_share = FairShare(size)
         self.queue: dict[Job, None] = {}
         self.versions = Counter[int]()
@@ -68,7 +68,7 @@ class JobQueue:
     @property
     def is_long(self) -> bool:
         """Whether miners may stack leases. If they always did, a batch would use 66 % of relays."""
-        return len(self.queue) > PREFETCH_SHARDS * self._roster.slots
+        return len(self.queue) > PREFETCH_SHARDS * self._miners.slots
 
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The job of this miner's next lease; None if it can search none."""
@@ -110,7 +110,7 @@ class JobQueue:
     def _seconds_to_finish(self, job: Job) -> float:
         """How long all miners together would probably search the job's free nonces."""
         nonces = min(job.book.free, job.proof_work)
-        rate = self._roster.rate_of(job.function).rate
+        rate = self._miners.rate_of(job.function).rate
         return nonces / rate if rate else nonces * job.hash_seconds
 
     # Distant miners.
@@ -122,10 +122,10 @@ class JobQueue:
         There is no limit beside many jobs, whose waits overlap, or for a node, which takes any
         proof. Nor is there one if some miners cannot search the job: these may be the near ones.
         """
-        roster, jobs = self._roster, max(1, len(self.queue))
-        if jobs > JOBS_IN_TURN or job.is_transient or roster.able_for(job) < roster.able:
+        miners, jobs = self._miners, max(1, len(self.queue))
+        if jobs > JOBS_IN_TURN or job.is_transient or miners.able_for(job) < miners.able:
             return math.inf
-        total = roster.rate_of(job.function)
+        total = miners.rate_of(job.function)
         rates = {distance: rate for distance, (rate, _) in total.by_distance.items()}
         rates.setdefault(speed.distance, speed.slots * speed.rate_for(job) or total.usual_rate)
         rate, best = 0.0, (math.inf, math.inf)
@@ -140,9 +140,9 @@ class JobQueue:
 
         If all counted, an idle distant miner would cost a single near one a quarter of its speed.
         """
-        groups = self._roster.rate_of(job.function).by_distance.items()
+        groups = self._miners.rate_of(job.function).by_distance.items()
         limit = max(speed.distance, self.distance_max(job, speed)) if len(groups) > 1 else math.inf
-        return self._roster.slots - sum(slots for far, (_, slots) in groups if far > limit)
+        return self._miners.slots - sum(slots for far, (_, slots) in groups if far > limit)
 
     def _seconds_to_answer(self, job: Job, rate: float, distance: float) -> float:
         """A proof waits for all open leases before it. The leases of a range end together."""
@@ -172,7 +172,7 @@ class JobQueue:
         if job.target is not None and others > 0:
             part = PROOF_PART * jobs * (1 + SMALL_POOL_GAIN / others)
             nonces = min(nonces, part * min(nonces, job.proof_work))
-        least = RIVALS_SECONDS * self._roster.rate_of(job.function).rate
+        least = RIVALS_SECONDS * self._miners.rate_of(job.function).rate
         if self._jobs_take_turns:
             nonces = max(nonces, least)
         is_in_gap = least and self.fair_share.awaited and not job.is_transient
@@ -181,10 +181,10 @@ class JobQueue:
     def may_prefetch(self, job: Job, speed: Speed, count: int) -> bool:
         """Whether a miner whose slots are all busy may have a further lease of `count` nonces."""
         if self._settings.shard_nonces is not None and not job.is_slow:
-            return self.nonces_left(job) > PREFETCH_SHARDS * count * self._roster.slots
+            return self.nonces_left(job) > PREFETCH_SHARDS * count * self._miners.slots
         if speed.measured and not speed.rate_for(job):
             return False  # Its first shard of this kind must show how long one takes.
-        if self.fair_share.count_rivals(job) > PREFETCH_SHARDS * self._roster.slots:
+        if self.fair_share.count_rivals(job) > PREFETCH_SHARDS * self._miners.slots:
             return True  # Or a batch of tiny jobs would use 16 % of distant miners, and not 78 %.
         # Count in usual shards, or a miner with long leases would be idle between its last ones.
         seconds, left = self._size.usual_seconds(speed), min(self.nonces_left(job), job.reach)

@@ -141,7 +141,7 @@ class LeaseReports:
     def __init__(
         self,
         pool: BaseCore,
-        roster: ConnectedMiners,
+        miners: ConnectedMiners,
         fair_share: FairShare,
         audits: AuditQueue,
         leases: Mapping[int, LeaseRecord],
@@ -149,7 +149,7 @@ class LeaseReports:
         is_watched: bool,
     ) -> None:
         self._pool = pool
-        self._roster = roster
+        self._miners = miners
         self._fair_share = fair_share
         self._audits = audits
         self._leases = leases
@@ -194,8 +194,8 @@ class LeaseReports:
 
     def status(self, job: Job) -> Status:
         """The progress report for the job's watchers."""
-        now, roster, tried = self._pool.now, self._roster, job.tried
-        able = roster.able_for(job)
+        now, miners, tried = self._pool.now, self._miners, job.tried
+        able = miners.able_for(job)
         nonce = None if job.best_shown is None else job.best_nonce
         return Status(
             job=job.id,
@@ -203,11 +203,11 @@ class LeaseReports:
             done=min(job.total - 1, tried, COUNT_MAX),
             total=min(job.total, COUNT_MAX),
             rate=job.rate if able and not job.paused else 0.0,
-            miners=len(roster.miners),
+            miners=len(miners.by_peer),
             seconds=now - job.began_at,
             nonce=nonce,
-            silent=roster.silent,
-            unable=len(roster.miners) - roster.silent - able,
+            silent=miners.silent,
+            unable=len(miners.by_peer) - miners.silent - able,
             why=self._why_job_waits(job),
             characters=characters_of(job.puzzle.nonce, nonce),
             paused=job.paused,
@@ -222,12 +222,12 @@ class LeaseReports:
         """Why no miner searches the job now; empty if one does, or if the pool has none."""
         if job.paused:
             return "the job is paused"
-        roster = self._roster
+        miners = self._miners
         if self._are_all_caught(job):
             return facts.CAUGHT
         leases = [self._leases[number] for number in islice(job.book.open, LEASES_SAMPLED_MAX)]
-        if not roster.able_for(job):
-            return CAUSES.get(roster.why_none_able(job), "").format(job.puzzle.function.family)
+        if not miners.able_for(job):
+            return CAUSES.get(miners.why_none_able(job), "").format(job.puzzle.function.family)
         if any(lease.began_at is not None and lease.returned_at is None for lease in leases):
             return ""
         if any(lease.returned_at is not None for lease in leases):
@@ -246,7 +246,7 @@ class LeaseReports:
         caught_at, connection = self.catches[0]
         return self._pool.now < caught_at + CATCHES_SECONDS and not any(
             miner.peer < connection or (miner.results and not self._audits.trial_due(miner, job))
-            for miner in self._roster.miners.values()
+            for miner in self._miners.by_peer.values()
             if miner.is_able and miner.can_search(job)
         )
 

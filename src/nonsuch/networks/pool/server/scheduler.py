@@ -69,34 +69,35 @@ class Scheduler:
     def serve_idle(self) -> None:
         """Offer all work that waits. O(1) if none waits, or if no miner can take any."""
         pool = self._pool
-        desk, has_idle = pool.desk, pool.roster.has_idle
-        if has_idle and desk.own is not None:
-            self._delegate_own_audit(desk.own)
-        if has_idle and (pool.dispatcher.queue or desk.waiting):
+        audit_queue, has_idle = pool.audit_queue, pool.miners.has_idle
+        if has_idle and audit_queue.own is not None:
+            self._delegate_own_audit(audit_queue.own)
+        if has_idle and (pool.job_queue.queue or audit_queue.waiting):
             self._refill_idle_miners()
-        if pool.dispatcher.short:
+        if pool.job_queue.short:
             self._lease_short_jobs()
-        if (desk.waiting or desk.of_trials) and desk.own is None:
+        if (audit_queue.waiting or audit_queue.of_trials) and audit_queue.own is None:
             self._start_own_audit()
-        if desk.of_trials:
+        if audit_queue.of_trials:
             self._lease_trial_audits()
         if pool.leases:
             pool.wake()
 
     def _refill_idle_miners(self) -> None:
         pool = self._pool
-        roster, dispatcher, desk = pool.roster, pool.dispatcher, pool.desk
+        miners, job_queue, audit_queue = pool.miners, pool.job_queue, pool.audit_queue
         sent = misses = 0
-        blind = dispatcher.versions[0] or desk.waiting  # LiteMiner's miners can do nothing else.
-        idle = chain(roster.idle.values(), roster.idle_blind.values() if blind else ())
+        # LiteMiner's miners can do nothing else.
+        blind = job_queue.versions[0] or audit_queue.waiting
+        idle = chain(miners.idle.values(), miners.idle_blind.values() if blind else ())
         for miner in nearest_first(islice(idle, SERVED_AT_ONCE + MISSES_MAX)):
-            if not dispatcher.queue and not desk.waiting:
+            if not job_queue.queue and not audit_queue.waiting:
                 break
             leases = self.refill(miner)
             sent += leases
             if not leases:
                 misses += 1
-                roster.move_to_back(miner)
+                miners.move_to_back(miner)
             if sent >= SERVED_AT_ONCE:
                 pool.at(pool.now, _wake_scheduler)
                 break
@@ -106,21 +107,23 @@ class Scheduler:
 
     def _lease_short_jobs(self) -> None:
         """Give express leases. If all miners have one, the jobs stay for the next free miner."""
-        dispatcher, roster, misses = self._pool.dispatcher, self._pool.roster, 0
-        while dispatcher.short and roster.express:
-            dispatcher.remove_short(job := dispatcher.short[-1])
-            miners = roster.miners_for_express(job, partial(self._may_express, job))
-            while job.queued and (miner := next(miners, None)):
+        job_queue, miners, misses = self._pool.job_queue, self._pool.miners, 0
+        while job_queue.short and miners.express:
+            job_queue.remove_short(job := job_queue.short[-1])
+            takers = miners.miners_for_express(job, partial(self._may_express, job))
+            while job.queued and (miner := next(takers, None)):
                 self._pool.lease_express(job, miner)
-            misses += job.queued and roster.able_for(job) > 0
+            misses += job.queued and miners.able_for(job) > 0
             if misses >= MISSES_MAX:
                 # The next round finds the others again. A node with quick blocks would pause.
-                nodes = (job for job in reversed(dispatcher.short) if job.is_transient)
-                dispatcher.keep_short(islice(nodes, 2 * MISSES_MAX - misses))
+                nodes = (job for job in reversed(job_queue.short) if job.is_transient)
+                job_queue.keep_short(islice(nodes, 2 * MISSES_MAX - misses))
 
     def _may_express(self, job: Job, miner: MinerRecord) -> bool:
         pool = self._pool
-        is_kept_away = pool.is_too_far(miner, job) or pool.desk.holds_back(miner, is_express=True)
+        is_kept_away = pool.is_too_far(miner, job) or pool.audit_queue.holds_back(
+            miner, is_express=True
+        )
         return not is_kept_away and pool.fair_share.may_express(job, miner)
 
     # One miner.
@@ -138,7 +141,7 @@ class Scheduler:
             sent += 1
         if miner.has_room and sent < SERVED_AT_ONCE:
             sent += self.stragglers.copy_slow_lease(miner)
-        self._pool.roster.update_idle(miner)
+        self._pool.miners.update_idle(miner)
         return sent
 
     def _wants_lease(self, miner: MinerRecord) -> bool:
@@ -146,7 +149,7 @@ class Scheduler:
         if miner.load < miner.leases_max or miner.load >= miner.stack_max or not miner.is_able:
             return miner.load < miner.leases_max
         is_on_trial = next(reversed(miner.leases.values())).stands_for
-        if not (is_on_trial or (miner.speed.measured and self._pool.dispatcher.is_long)):
+        if not (is_on_trial or (miner.speed.measured and self._pool.job_queue.is_long)):
             return False
         seconds = sum(lease.likely_seconds for lease in miner.leases.values())
         return seconds < STACK_SECONDS and not miner.has_much_to_read
@@ -154,7 +157,7 @@ class Scheduler:
     def _lease_work(self, miner: MinerRecord) -> bool:
         if miner.must_finish_one:
             return False
-        if not self._pool.desk.waiting:
+        if not self._pool.audit_queue.waiting:
             return self._lease_shard(miner)
         # A miner gets shards and audits in turn: cheaters can cause more audits than others can do.
         if miner.shard_credit <= 0:
@@ -162,11 +165,11 @@ class Scheduler:
         if self._lease_shard(miner):
             return True
         # The last shards of a job wait for a free slot. With audits in advance, none would come.
-        is_slot_awaited = not miner.has_room and self._pool.dispatcher.next_job(miner)
+        is_slot_awaited = not miner.has_room and self._pool.job_queue.next_job(miner)
         return not is_slot_awaited and self._lease_next_audit(miner)
 
     def _lease_shard(self, miner: MinerRecord) -> bool:
-        if self._pool.desk.holds_back(miner) or not self._may_hold_more_leases(miner):
+        if self._pool.audit_queue.holds_back(miner) or not self._may_hold_more_leases(miner):
             return False
         return self._pool.lease_next(miner)
 
@@ -175,51 +178,59 @@ class Scheduler:
         half = self._pool.settings.leases_max // 2
         if len(self._pool.leases) < half:
             return True
-        part = half // len(self._pool.roster.miners)
+        part = half // len(self._pool.miners.by_peer)
         return len(miner.leases) + len(miner.returned) < max(1, part)
 
     # Audits.
 
     def _lease_next_audit(self, miner: MinerRecord) -> bool:
-        desk = self._pool.desk
-        audit = desk.pop_for(miner, self._pool.now)
+        audit_queue = self._pool.audit_queue
+        audit = audit_queue.pop_for(miner, self._pool.now)
         if audit is not None and self._pool.is_too_far(miner, audit.job):
-            desk.hurry(audit)
+            audit_queue.hurry(audit)
             return False
         if audit is not None:
-            if not desk.is_fast_enough(miner, audit):
-                desk.shorten_to_rate(audit, miner.speed.rate_for(audit.job), self._pool.rng)
+            if not audit_queue.is_fast_enough(miner, audit):
+                audit_queue.shorten_to_rate(audit, miner.speed.rate_for(audit.job), self._pool.rng)
             self._pool.lease_audit(audit, miner)
         return audit is not None
 
     def _lease_trial_audits(self) -> None:
         """The pool is busy with an audit. Behind a shard, these would keep new miners waiting."""
-        pool, audits = self._pool, self._pool.desk.of_trials
+        pool, audits = self._pool, self._pool.audit_queue.of_trials
         while audits:
-            may_audit = partial(pool.desk.can_audit, audit=audits[0])
-            if not (miner := next(pool.roster.miners_for_express(audits[0].job, may_audit), None)):
+            may_audit = partial(pool.audit_queue.can_audit, audit=audits[0])
+            if not (miner := next(pool.miners.miners_for_express(audits[0].job, may_audit), None)):
                 return
             pool.lease_audit(audits.pop(0), miner, is_express=True)
 
     def _delegate_own_audit(self, own: Audit) -> None:
         """Give the pool's own audit to an idle miner: the pool has other work."""
-        desk = self._pool.desk
-        for miner in self._pool.roster.first_idle(AUDITORS_MAX):
+        audit_queue = self._pool.audit_queue
+        for miner in self._pool.miners.first_idle(AUDITORS_MAX):
             is_near = not self._pool.is_too_far(miner, own.job)
-            if is_near and desk.can_audit(miner, own) and desk.is_fast_enough(miner, own):
+            if (
+                is_near
+                and audit_queue.can_audit(miner, own)
+                and audit_queue.is_fast_enough(miner, own)
+            ):
                 self._pool.lease_audit(self._pool.stop_own_audit(own), miner)
                 return
 
     def _start_own_audit(self) -> None:
         """Do an audit in the pool if no miner can, or none has in time; one at a time."""
-        desk = self._pool.desk
-        if audit := desk.pop_for_pool(self._pool.now):
-            desk.shorten_to_rate(audit, desk.own_rate(audit.job), self._pool.rng)
-            desk.own, desk.own_began_at = audit, self._pool.now
+        audit_queue = self._pool.audit_queue
+        if audit := audit_queue.pop_for_pool(self._pool.now):
+            audit_queue.shorten_to_rate(audit, audit_queue.own_rate(audit.job), self._pool.rng)
+            audit_queue.own, audit_queue.own_began_at = audit, self._pool.now
             goal = Shares(audit.quota.limit, audit.job.until)
-            desk.task = self._pool.search(audit.job.puzzle, range(audit.start, audit.stop), goal)
+            audit_queue.task = self._pool.search(
+                audit.job.puzzle, range(audit.start, audit.stop), goal
+            )
         else:
-            self._pool.wake(min(WAKE_SECONDS, desk.deadline_of(desk.waiting[0]) - self._pool.now))
+            self._pool.wake(
+                min(WAKE_SECONDS, audit_queue.deadline_of(audit_queue.waiting[0]) - self._pool.now)
+            )
 
 
 def _wake_scheduler() -> None:

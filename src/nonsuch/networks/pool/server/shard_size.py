@@ -77,11 +77,11 @@ class ShardSize:
     def __init__(
         self,
         settings: PoolSettings,
-        roster: ConnectedMiners,
+        miners: ConnectedMiners,
         audits: AuditQueue,
         spacing: Callable[[Job], int],
     ) -> None:
-        self._settings, self._roster, self._spacing = settings, roster, spacing
+        self._settings, self._miners, self._spacing = settings, miners, spacing
         self._audits = audits
 
     def nonces(self, job: Job, miner: MinerRecord, left: float) -> int:
@@ -149,7 +149,7 @@ class ShardSize:
 
         It is 0 while no miner has a measured rate.
         """
-        usual = self._roster.rate_of(job.function).usual_rate
+        usual = self._miners.rate_of(job.function).usual_rate
         if not (speed.measured or usual):
             return 0.0
         single = RELAY_TAIL_SECONDS if speed.workers else TAIL_SECONDS
@@ -162,11 +162,11 @@ class ShardSize:
 
     def round_seconds(self, speed: Speed) -> float:
         """The pool's time for one shard of each slot, or a relay's for one of each worker."""
-        return POOL_SECONDS * max(self._roster.slots, speed.workers)
+        return POOL_SECONDS * max(self._miners.slots, speed.workers)
 
     def _estimated_slot_rate(self, job: Job, speed: Speed) -> float:
         """The rate of one slot; 0 if unknown. Until it is measured, at most that of the others."""
-        usual = 0.0 if speed.measured else self._roster.rate_of(job.function).usual_rate
+        usual = 0.0 if speed.measured else self._miners.rate_of(job.function).usual_rate
         return min(speed.rate_for(job), usual or RATE_HINT_MAX, RATE_HINT_MAX)
 
     def rate_of_all(self, job: Job, speed: Speed) -> float:
@@ -175,15 +175,15 @@ class ShardSize:
         A slot that is not measured yet counts as an average one, or the first results of a new
         pool would win most of its job.
         """
-        usual = self._roster.rate_of(job.function).usual_rate
-        rate = self._roster.slots * (usual or self._estimated_slot_rate(job, speed))
+        usual = self._miners.rate_of(job.function).usual_rate
+        rate = self._miners.slots * (usual or self._estimated_slot_rate(job, speed))
         counted = speed.by_function.get(job.function)
         return rate * (speed.rate_for(job) / counted) if counted else rate
 
     def _size_without_rate(self, job: Job, left: float) -> int:
         first = min(FIRST_NONCES, FIRST_SECONDS / job.hash_seconds)
-        if usual := self._roster.rate_of(job.function).usual_rate:  # At most an equal part.
-            first = min(first, max(left * TAIL_PART / self._roster.slots, usual * TAIL_SECONDS))
+        if usual := self._miners.rate_of(job.function).usual_rate:  # At most an equal part.
+            first = min(first, max(left * TAIL_PART / self._miners.slots, usual * TAIL_SECONDS))
         return max(1, int(min(first, job.reach)))
 
     def _cap_size(self, job: Job, miner: MinerRecord, count: int) -> int:

@@ -118,9 +118,9 @@ class SlowHashQueue:
     """The checks that are `waiting`, by their keys. `search` starts a task of the driver."""
 
     def __init__(
-        self, roster: ConnectedMiners, search: Callable[[Puzzle, range, Goal], int]
+        self, miners: ConnectedMiners, search: Callable[[Puzzle, range, Goal], int]
     ) -> None:
-        self._roster, self._search = roster, search
+        self._miners, self._search = miners, search
         self.waiting: dict[int, SlowResult] = {}
         # The first queue has its turn, and has used this many seconds of it.
         self._queues: dict[tuple[str, bool], dict[int, SlowResult]] = {}
@@ -135,7 +135,7 @@ class SlowHashQueue:
 
     def spacing(self, job: Job) -> int:
         """Nonces for each share. Before work is proved, each miner counts as one processor."""
-        least = max(SPACING_MIN, self._roster.with_shares / BUSY_PART) * self._miner_speedup(job)
+        least = max(SPACING_MIN, self._miners.with_shares / BUSY_PART) * self._miner_speedup(job)
         usual = max(least, self._work / BUSY_PART)
         behind = min(BACKLOG_FACTOR_MAX, self._backlog_seconds / BACKLOG_SECONDS)
         return int(usual * max(1.0, behind))
@@ -146,7 +146,7 @@ class SlowHashQueue:
         The limit is needed because a miner that searches nothing may seem to have any rate.
         """
         check_seconds = max(job.hash_seconds, CHECK_SECONDS_MIN)
-        measured = self._roster.rate_of(job.function).usual_rate * check_seconds
+        measured = self._miners.rate_of(job.function).usual_rate * check_seconds
         return max(1.0, min(measured, GAINS_MAX.get(job.puzzle.function.family, 1.0)))
 
     def quota(self, job: Job, count: int) -> Quota:

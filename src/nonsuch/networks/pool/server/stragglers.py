@@ -62,16 +62,16 @@ class Stragglers:
 
     def start_round(self) -> None:
         """Find late leases, and copy slow ones to idle miners, the fastest miner first."""
-        roster, left = self._pool.roster, COPIES_A_ROUND
+        miners, left = self._pool.miners, COPIES_A_ROUND
         self.late = deque(lease.number for lease in islice(self._find_late_leases(), LATE_MAX))
-        for miner in heapq.nlargest(left, roster.all_idle, key=lambda miner: miner.speed.slot_rate):
+        for miner in heapq.nlargest(left, miners.all_idle, key=lambda miner: miner.speed.slot_rate):
             while miner.has_room and not miner.draining and left > 0:
                 if not (self.copy_late_lease(miner) or self.copy_slow_lease(miner)):
                     break
                 left -= 1
-            roster.update_idle(miner)
+            miners.update_idle(miner)
         for job in self._pool.active.values():
-            if job.book.open and roster.express:
+            if job.book.open and miners.express:
                 self._copy_late_express_lease(self._pool.leases[next(iter(job.book.open))])
 
     def _copy_late_express_lease(self, lease: LeaseRecord) -> None:
@@ -83,7 +83,7 @@ class Stragglers:
         seconds = max(JITTER_SECONDS, lease.expected_seconds, seconds_min(job))
         is_late = pool.now - lease.leased_at > LATE_FACTOR * seconds * copies
         may_copy = partial(self._may_copy, lease)
-        if is_late and (miner := next(pool.roster.miners_for_express(job, may_copy), None)):
+        if is_late and (miner := next(pool.miners.miners_for_express(job, may_copy), None)):
             pool.lease_copy(lease, miner, is_express=True)
 
     def copy_late_lease(self, miner: MinerRecord) -> bool:
@@ -91,7 +91,7 @@ class Stragglers:
         pool, late = self._pool, self.late
         if not late or miner.must_finish_one:
             return False
-        if not miner.speed.measured and pool.roster.measured_slots:
+        if not miner.speed.measured and pool.miners.measured_slots:
             return False
         for _ in range(len(late)):
             if (lease := pool.leases.get(late.popleft())) is None:
@@ -113,8 +113,8 @@ class Stragglers:
         jobs = self._pool.active.values()
         ending = (job for job in jobs if not job.queued and job.book.open and miner.can_search(job))
         leases = [*self._oldest_leases(islice(ending, COPY_JOBS_MAX))]
-        for number, audit in islice(self._pool.desk.leased.items(), COPY_LEASES_MAX):
-            if miner.speed.measured and self._pool.desk.can_audit(miner, audit):
+        for number, audit in islice(self._pool.audit_queue.leased.items(), COPY_LEASES_MAX):
+            if miner.speed.measured and self._pool.audit_queue.can_audit(miner, audit):
                 leases.append(self._pool.leases[number])
         best = max(leases, key=lambda lease: self._seconds_a_copy_saves(lease, miner), default=None)
         if best is None or not self._seconds_a_copy_saves(best, miner):
@@ -127,16 +127,18 @@ class Stragglers:
 
     def _may_copy(self, lease: LeaseRecord, miner: MinerRecord) -> bool:
         """A miner on trial gets only tiny shards, because all its results are audited."""
-        desk, job = self._pool.desk, lease.job
-        return not desk.trial_due(miner, job) or lease.shard.count <= desk.nonces_max(miner, job)
+        audit_queue, job = self._pool.audit_queue, lease.job
+        return not audit_queue.trial_due(miner, job) or lease.shard.count <= audit_queue.nonces_max(
+            miner, job
+        )
 
     def _move_audit(self, lease: LeaseRecord, miner: MinerRecord) -> None:
         """An audit has no copies. With a slow auditor, a job would take 13 s and not 10 s."""
-        pool, audit = self._pool, self._pool.desk.leased[lease.number]
+        pool, audit = self._pool, self._pool.audit_queue.leased[lease.number]
         audit.losses += 1  # This limits how often the audit changes hands.
         is_late = pool.now - lease.since > lease.expected_seconds + lease.miner.speed.lag_seconds
         if is_late and lease.began_at is not None and lease.returned_at is None:
-            pool.roster.slow_down(lease, pool.now)  # Or its miner would win it back.
+            pool.miners.slow_down(lease, pool.now)  # Or its miner would win it back.
         pool.revoke(lease.number)
         pool.lease_audit(audit, miner)
 
@@ -196,6 +198,6 @@ class Stragglers:
         shard_seconds = self._pool.shard_size.seconds(speed)
         most = shard_seconds if speed.measured else settings.shard_seconds
         if settings.shard_nonces is not None:
-            usual = self._pool.roster.rate_of(lease.job.function).usual_rate
+            usual = self._pool.miners.rate_of(lease.job.function).usual_rate
             most = max(most, SLOWER_MAX * lease.shard.count / usual) if usual else math.inf
         return min(lease.expected_seconds, most)
