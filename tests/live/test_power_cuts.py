@@ -13,7 +13,6 @@ from contextlib import closing, suppress
 
 import pytest
 
-from nonsuch.extras.bitcoin.bitcoind.block_store import BlockStore
 from nonsuch.live.journal import Journal
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend, restore
@@ -296,21 +295,6 @@ def test_the_copy_that_a_stopping_node_names_is_certain(machine, path):
     path.mkdir()
     machine.watch(path.parent, lambda folder: "".join(map(records, folder.glob("file.saved-*"))))
     assert machine.cuts(stop) == atomic("", "a")
-
-
-def test_a_chain_in_a_new_folder_keeps_its_blocks_also_when_it_gets_shorter(machine, path):
-    def read(folder):
-        blocks = []
-        with closing(BlockStore(folder)) as store:
-            store.read(blocks.append)
-        return b"".join(blocks)
-
-    machine.watch(path, read)
-    with closing(BlockStore(path)) as store:
-        assert machine.cuts(store.read, print) == atomic(b"", b"")
-        store.add(b"a")
-        assert machine.cuts(store.write) == atomic(b"", b"a")
-        assert machine.cuts(store.replace, []) == atomic(b"a", b"")
 
 
 # Ledgers.

@@ -55,5 +55,7 @@ def test_a_demonstration_runs(python, options):
 
 @pytest.mark.full
 def test_the_quick_tests_of_the_centre_pass(python):
-    # The manual describes the extras too. In one process, the tests use this process's ports.
-    python("-m", "pytest", "--quick", "-q", "-n", "0", "--ignore", "tests/manual")
+    # The manual and the list of tiers name the extras too. In one process, the tests use the ports
+    # of this process.
+    left_out = ("--ignore", "tests/manual", "--ignore", "tests/project/test_selection.py")
+    python("-m", "pytest", "--quick", "-q", "-n", "0", *left_out)

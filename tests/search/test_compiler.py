@@ -10,7 +10,6 @@ from dataclasses import replace
 import pytest
 
 from nonsuch import Puzzle
-from nonsuch.extras.bitcoin.share_hash import ShareHasher, share_module
 from nonsuch.search import backends
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.code_loader import general_code
@@ -19,7 +18,6 @@ from nonsuch.search.generators.hashes import ALGORITHMS
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import GeneralScanner
-from tests.extras.bitcoin.test_sharehash import GENESIS_COINBASE, GENESIS_HASH, GENESIS_HEADER
 from tests.search.test_algorithms import OTHERS, expected, found
 from tests.search.test_backends import HEADER, needs_compiler, run_python
 from tests.search.test_streams import scanner_of
@@ -39,10 +37,6 @@ def test_all_code_for_this_processor_finds_what_hashlib_finds(name):
         assert found(scanner_of(Field(puzzle, 12), backend), nonces) == right, backend
 
 
-def test_the_code_for_shares_is_compiled():
-    assert ShareHasher().digest(GENESIS_HEADER, GENESIS_COINBASE, ())[::-1].hex() == GENESIS_HASH
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("architecture", backends.BACKENDS)
 def test_llvm_accepts_the_code_for_other_processors(architecture):
@@ -54,8 +48,6 @@ def test_llvm_accepts_the_code_for_other_processors(architecture):
             is_possible = backend.fits(layout) or not backend.is_sliced
             if layout.algorithm.bits == backend.bits and is_possible:
                 jit.parse(backend.module(layout, architecture))
-    for has_sha in (True, False):
-        jit.parse(share_module(architecture, has_sha=has_sha))
 
 
 @pytest.mark.slow
