@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import inspect
 import re
 from pathlib import Path
-from typing import get_args, get_type_hints
 
 import click
 import pytest
@@ -82,9 +80,8 @@ def parameters():
     while groups:
         for command in groups.pop().commands.values():
             groups += [command] if isinstance(command, click.Group) else []
-            hints = get_type_hints(inspect.unwrap(command.callback))
             for each in command.params:
-                yield command, each, {hints.get(each.name), *get_args(hints.get(each.name))}
+                yield command, each, set(command.parameters[each.name].kinds)
 
 
 def value_of(command, parameter, text: str):

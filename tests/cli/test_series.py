@@ -11,7 +11,7 @@ import pytest
 import nonsuch
 from nonsuch import Outcome, RangeSet, Shares, Target
 from nonsuch.cli.answer_output import AnswerPrinter, Source
-from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions
+from nonsuch.cli.puzzle_options import TargetOptions, TypedQuestion
 from nonsuch.search.proof_series import Series
 from nonsuch.work.questions import Subject
 
@@ -53,7 +53,7 @@ def test_a_stopped_batch_gives_no_proof_behind_a_gap():
 
 @pytest.mark.parametrize("is_json", [False, True])
 def test_a_stopped_search_reports_only_the_nonces_before_its_first_gap(capsys, is_json):
-    task = PuzzleTask.to_search(Subject.of("x"), TargetOptions(zeros=1), None, None, None)
+    task = TypedQuestion(Subject.of("x"), TargetOptions(zeros=1), None, None, None).task()
     behind_gap = nonsuch.solve("x", zeros=1, start=8)
     stopped = Outcome(behind_gap, behind_gap, RangeSet([range(4), range(8, 99)]), 95, 1.0, True)
     series = Series(task.question, 1)
@@ -113,7 +113,7 @@ def test_solve_refuses_a_slow_hash_that_a_worker_has_forged(run, goal):
 
 
 def test_a_proof_is_printed_before_the_next_search_and_then_forgotten(capsys):
-    task = PuzzleTask.to_search(Subject.of("x"), TargetOptions(zeros=1), None, None, 500)
+    task = TypedQuestion(Subject.of("x"), TargetOptions(zeros=1), None, None, 500).task()
     series, kept = Series(task.question, 500), []
 
     class Counted(nonsuch.Proof):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import re
 from collections.abc import Callable, Sequence
 
@@ -12,7 +11,7 @@ from nonsuch import LocalError
 from nonsuch.cli import usage_hints
 from nonsuch.cli.click_parameters import click_parameter
 from nonsuch.cli.options import is_typed
-from nonsuch.cli.parameter_types import parameters_of
+from nonsuch.cli.parameter_types import arguments_for, parameters_of
 from nonsuch.support.text.invitations import has_invitation, read_address
 
 
@@ -70,8 +69,7 @@ class FunctionCommand(click.Command):
                 raise LocalError(f"put the options after the command: nonsuch {command} …")
             return 0
         _refuse_extra_words(ctx)
-        for_context = inspect.signature(self.callback).parameters.keys() - self.parameters
-        return self.callback(**ctx.params, **dict.fromkeys(for_context, ctx))
+        return self.callback(**arguments_for(self.callback, ctx))
 
 
 def _refuse_extra_words(context: click.Context) -> None:

@@ -10,10 +10,9 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from importlib import import_module
 from itertools import takewhile
-from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec import structs
@@ -22,14 +21,14 @@ from nonsuch import LocalError
 from nonsuch.chain.block import Block
 from nonsuch.chain.facts import BlockAccepted, BlockContent
 from nonsuch.chain.tree import BlockTree, Entry, branch
-from nonsuch.cli.access import read_token
 from nonsuch.cli.join_instructions import typed_elsewhere
 from nonsuch.cli.logs import Logger
+from nonsuch.cli.node_options import DashboardOptions, WatchOptions
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.live.driver import Node
 from nonsuch.reporting import Fact
-from nonsuch.support.text.addresses import PORT_MAX, THIS_MACHINE, HostPort, is_loopback, own_host
-from nonsuch.support.text.quantities import check_bounds, parse_number
+from nonsuch.support.text.addresses import THIS_MACHINE, HostPort, is_loopback, own_host
+from nonsuch.support.text.quantities import parse_number
 from nonsuch.web.fleet import Fleet, ProcessStarted
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.rows import About
@@ -47,20 +46,6 @@ BLOCKS_SHOWN = 100
 
 FORK_DEPTH_MAX = 1_000
 """A dashboard shows more blocks if the latest fork is within this many: half of what it keeps."""
-
-Look = Callable[[float], Iterable[object]]
-"""Returns what a node knows at a time of the event loop, as facts."""
-
-Public = Callable[[object], Iterable[object]]
-"""Returns what readers without the token may know of a fact, as facts."""
-
-
-FleetAt = Callable[[About, HostPort], Fleet]
-"""Makes the fleet of a page. The address is where this process reaches its own node."""
-
-
-MiningAt = Callable[[HostPort], "Mining | None"]
-"""Makes what lets browsers mine for the pool at this address; None for other nodes."""
 
 
 class DashboardServed(Fact, frozen=True):
@@ -84,116 +69,102 @@ class DashboardFailed(Fact, frozen=True):
 class Page(NamedTuple):
     """A dashboard to open. The node `reporter`, which has this role, reports what it shows.
 
-    It listens on the node's `host`. Only this machine can reach it if it has no token, or one that
+    It listens on the node's host. Only this machine can reach it if it has no token, or one that
     the command has made (`link_has_token`). Everybody may read a page that `is_open`, and only the
-    person with the token can change anything. With `public`, only that person sees everything.
+    person with the token can change anything. If it `is_optional`, the node also runs where no
+    port is free for it.
     """
 
     network: str
     reporter: str
     role: str
     title: str
-    host: str
-    token: str
+    token: str = ""
+    """By default that of `TokenDashboardOptions`."""
     control: bool = False
-    json: bool = False
     is_open: bool = False
-    public: Public | None = None
     link_has_token: bool = False
+    is_optional: bool = False
+    look: Callable[[float], Iterable[object]] = lambda _now: ()
+    """Returns what the node knows at a time of the event loop, as facts."""
+    public: Callable[[object], Iterable[object]] | None = None
+    """Returns what readers without the token may know of a fact, as facts; by default all."""
+    fleet: Callable[[About, HostPort], Fleet] = lambda about, _address: Fleet(about)
+    """Makes what the buttons call. The address is where this process reaches its own node."""
+    mining: Callable[[HostPort], Mining | None] = lambda _address: None
+    """Makes what lets browsers mine for the pool at this address; None for other nodes."""
+    join: Callable[[Sequence[tuple[str, int]]], str] = typed_elsewhere
+    """Returns what people type to join the node at these addresses; empty if they cannot."""
+
+
+def open_dashboard(
+    watching: WatchOptions | None, page: Page, host: str, log: Logger
+) -> NodeDashboard | None:
+    """The dashboard of a node at this host, if the options ask for one."""
+    if not isinstance(watching, DashboardOptions) or watching.dashboard is None:
+        return None
+    port = parse_number(watching.dashboard, "--dashboard") if watching.dashboard else None
+    page = page._replace(token=page.token or watching.token)
+    return NodeDashboard(page, _create_server(page, host, port), log, json=watching.json)
 
 
 class NodeDashboard:
-    """The dashboard of a node, if `--dashboard` asks for one; otherwise it does nothing.
+    """The dashboard of a node. Its `Service` uses `log` as the logger, and `serve` as a job."""
 
-    The node's `Service` gets `log` as its logger, and `serve` as a job. If the dashboard
-    `is_optional`, the node also runs where no port is free for it.
-    """
+    def __init__(self, page: Page, server: DashboardServer, log: Logger, *, json: bool) -> None:
+        self._page, self._server, self._log, self._json = page, server, log, json
+        self._feed = _create_feeds(page)
 
-    def __init__(
-        self,
-        option: str | None,
-        page: Page,
-        log: Logger,
-        *,
-        look: Look = lambda _now: (),
-        fleet: FleetAt = lambda about, _address: Fleet(about),
-        mining: MiningAt = lambda _address: None,
-        is_optional: bool = False,
-    ) -> None:
-        self.log: Logger = log
-        self._log = log
-        self._page = page
-        self._look = look
-        self._fleet = fleet
-        self._new_browser_mining = mining
-        self._is_optional = is_optional
-        self._opened: tuple[Feed, DashboardServer] | None = None
-        if option is not None:
-            port = parse_number(option, "--dashboard") if option else None
-            self._opened = _create_feeds(page), _create_server(page, port)
-            self.log = self._log_and_observe
-
-    def _log_and_observe(self, fact: object) -> None:
+    def log(self, fact: object) -> None:
+        """Log a fact, and show it."""
         self._log(fact)
-        self._add_to_feed(fact)
+        self.add_to_feed(fact)
 
-    @property
-    def counted(self) -> Logger | None:
-        """What gets the counts of the node's hashes; None without a dashboard."""
-        return None if self._opened is None else self._add_to_feed
-
-    def _add_to_feed(self, fact: object) -> None:
-        if self._opened is not None:
-            feed, _dashboards = self._opened
-            page, now = self._page, time.time()
-            feed.observe(observed_fact(fact, page.reporter, now))
-            if feed.public is not None and page.public is not None:
-                for public in page.public(fact):
-                    feed.public.observe(observed_fact(public, page.reporter, now))
+    def add_to_feed(self, fact: object) -> None:
+        """Show a fact without a line in the log."""
+        feed, page, now = self._feed, self._page, time.time()
+        feed.observe(observed_fact(fact, page.reporter, now))
+        if feed.public is not None and page.public is not None:
+            for public in page.public(fact):
+                feed.public.observe(observed_fact(public, page.reporter, now))
 
     async def serve(self, node: Node) -> None:
         """Serve the dashboard until the node stops. Raises `LocalError` if no port is free."""
         try:
             await self._serve_dashboard(node)
         except LocalError as error:
-            if not self._is_optional:
+            if not self._page.is_optional:
                 raise
             self._log(DashboardFailed(str(error)))
 
     async def _serve_dashboard(self, node: Node) -> None:
-        if self._opened is None:
-            return
-        feed, dashboards = self._opened
+        feed, page = self._feed, self._page
         for view in filter(None, (feed, feed.public)):
-            view.describe(structs.replace(view.picture.about, join=self._command_for_joining(node)))
+            view.describe(structs.replace(view.picture.about, join=page.join(node.addresses)))
         host, port = node.addresses[0]
         address = HostPort(own_host(host), port)
-        fleet = self._fleet(feed.picture.about, address)
-        served = await dashboards.open(feed, fleet, self._new_browser_mining(address))
+        fleet = page.fleet(feed.picture.about, address)
+        served = await self._server.open(feed, fleet, page.mining(address))
         try:
-            if self._page.json:
+            if self._json:
                 self._log(DashboardServed(served.link))
-                if self._page.is_open and self._page.link_has_token:
-                    self._log(ControlServed(f"{served.url}?token={self._page.token}"))
+                if page.is_open and page.link_has_token:
+                    self._log(ControlServed(f"{served.url}?token={page.token}"))
             else:
-                dashboards.announce(served)
+                self._server.announce(served)
             await self._poll_node()
         finally:
             await served.close()
-
-    def _command_for_joining(self, node: Node) -> str:
-        """What people type to take part; empty if they cannot."""
-        return typed_elsewhere(node.addresses)
 
     async def _poll_node(self) -> None:
         """Observe what the node knows whenever that has changed."""
         clock = asyncio.get_running_loop().time
         latest: dict[type, object] = {}
         while True:
-            for fact in self._look(clock()):
+            for fact in self._page.look(clock()):
                 if latest.get(type(fact)) != fact:
                     latest[type(fact)] = fact
-                    self._add_to_feed(fact)
+                    self.add_to_feed(fact)
             await asyncio.sleep(POLL_SECONDS)
 
 
@@ -242,23 +213,6 @@ def _latest_entries[B: Block](tree: BlockTree[B]) -> Iterator[Entry[B]]:
     yield from map(tree.best, range(max(first, tree.lowest), tree.height + 1))
 
 
-def check_dashboard(
-    option: str | None, *, control: bool = False, token_file: Path | None = None
-) -> None:
-    """Check the options of a dashboard. Raises `LocalError`, also if they have no effect."""
-    if option is None and (control or token_file is not None):
-        useless = "--control" if control else "--token-file"
-        raise LocalError(f"{useless} is for the dashboard: add --dashboard")
-    if option:
-        check_bounds(parse_number(option, "--dashboard"), "--dashboard", 0, PORT_MAX)
-
-
-def dashboard_token(option: str | None, token_file: Path | None, *, control: bool = False) -> str:
-    """Check the options likewise, and read the token of a dashboard that has one of its own."""
-    check_dashboard(option, control=control, token_file=token_file)
-    return "" if option is None else read_token(token_file)
-
-
 def _create_feeds(page: Page) -> Feed:
     now = time.time()
     about = About(
@@ -279,15 +233,12 @@ def _new_feed(about: About, role: str) -> Feed:
     return Feed(picture, clock=time.time)
 
 
-def _create_server(page: Page, port: int | None) -> DashboardServer:
+def _create_server(page: Page, host: str, port: int | None) -> DashboardServer:
     from nonsuch.cli.dashboards import DashboardServer
     from nonsuch.web.access_settings import Access
 
     import_module("nonsuch.web.server")  # This takes a second, in which no node could answer.
-    host = (
-        page.host
-        if (page.token and not page.link_has_token) or is_loopback(page.host)
-        else THIS_MACHINE
-    )
+    if not is_loopback(host) and (not page.token or page.link_has_token):
+        host = THIS_MACHINE
     access = Access(host, (), page.token, page.control, page.is_open, page.link_has_token)
     return DashboardServer(access, port, lambda text: errors.print(printable(text)))

@@ -6,11 +6,14 @@ hashes count. This file only reads them; `search/target_options.py` says what th
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import Annotated, NamedTuple
 
 from nonsuch import Alphabet, Hex, LocalError, Mask, Proof, Puzzle
+from nonsuch.cli import options
 from nonsuch.cli.inputs import FLAGS, parse_nonce, read_message
+from nonsuch.cli.options import COUNT_MAX, Group, argument, flag, option
 from nonsuch.cli.terminal import printable, printable_json, warn
 from nonsuch.search.target_options import TargetOptions as TargetOptions
 from nonsuch.search.target_options import hex_digits
@@ -22,32 +25,99 @@ from nonsuch.work.questions import TEMPLATE, Question, Subject
 from nonsuch.work.templates import characters_of
 
 
-def read_subject(
-    message: str | None,
-    template: str | None,
-    preset: str,
-    file: Path | None,
-    function: str | None,
-    *,
-    hexadecimal: bool,
-    binary: bool,
-) -> Subject:
-    """What is hashed. The template '-' is the text of --file or of standard input."""
-    # Invalid names are refused before the command waits for standard input.
-    function = None if function is None else hash_function(function).name
-    preset_named(preset)
-    if template is None:
-        text = read_message(message, file, hexadecimal=hexadecimal, binary=binary)
-        return Subject.of(text, preset, function)
-    if message is not None or (file is not None and template != "-"):
-        raise LocalError(
-            "give a message or --template, not both; a template has all the text, and"
-            " `--template - --file PATH` reads it from a file"
+@dataclass
+class PuzzleOptions(Group):
+    """What is hashed, except for the hash function, and which hashes count."""
+
+    message: Annotated[
+        str | None,
+        argument("MESSAGE", "Text to hash with the nonce, or '-'", usual="standard input"),
+    ] = None
+    zeros: Annotated[
+        int | None, option("N", "Target: number of leading zero hex digits, 0 to 63")
+    ] = None
+    zero_bits: Annotated[
+        int | None, option("N", "Target: number of leading zero bits, 0 to 255")
+    ] = None
+    bits: Annotated[
+        str | None, option("HEX", "Target in Bitcoin's compact form: 1d00ffff or 486604799")
+    ] = None
+    target: options.TargetText = None
+    difficulty: Annotated[
+        float | None, option("NUMBER", "Target as Bitcoin's difficulty, above 0")
+    ] = None
+    begins: Annotated[str | None, option("HEX", "Target: hex digits that the hash begins with")] = (
+        None
+    )
+    ends: Annotated[str | None, option("HEX", "Target: hex digits that the hash ends with")] = None
+    least: Annotated[str | None, option("NUMBER", "Target: number that the hash must reach")] = None
+    equals: Annotated[str | None, option("HEX", "Target: the exact hash, in hex digits")] = None
+    template: Annotated[
+        str | None, option("TEXT", "Text with {nonce}, {nonce:08x} or {nonce:[a-z]{4}}, or '-'")
+    ] = None
+    preset: options.PresetName = "plain"
+    file: Annotated[Path | None, option("PATH", "File with the message", "--file", "-f")] = None
+    hexadecimal: Annotated[bool, flag("Message in hex digits", "--hex")] = False
+    binary: Annotated[
+        bool, flag("Message as raw bytes from a file or standard input", "--binary")
+    ] = False
+
+    def wanted(self) -> TargetOptions:
+        """The options that say which hashes count. A flag that is not set is None."""
+        given = (getattr(self, name, None) for name in TargetOptions._fields)
+        return TargetOptions._make(None if value is False else value for value in given)
+
+    def text(self, message: str | None, *, mail: bool = False) -> bytes:
+        """The bytes of a message, or without one those of --file or of standard input."""
+        return read_message(
+            message, self.file, hexadecimal=self.hexadecimal, binary=self.binary, mail=mail
         )
-    if preset != "plain" or hexadecimal:
-        raise LocalError("--template takes plain text: remove --preset and --hex")
-    typed = template if file is None else None
-    return Subject(TEMPLATE, read_message(typed, file, hexadecimal=False, binary=binary), function)
+
+    def subject(self, message: str | None, function: str | None) -> Subject:
+        """What is hashed. The template '-' is the text of --file or of standard input."""
+        # Invalid names are refused before the command waits for standard input.
+        function = None if function is None else hash_function(function).name
+        preset_named(self.preset)
+        if self.template is None:
+            return Subject.of(self.text(message), self.preset, function)
+        if message is not None or (self.file is not None and self.template != "-"):
+            raise LocalError(
+                "give a message or --template, not both; a template has all the text, and"
+                " `--template - --file PATH` reads it from a file"
+            )
+        if self.preset != "plain" or self.hexadecimal:
+            raise LocalError("--template takes plain text: remove --preset and --hex")
+        return Subject(TEMPLATE, self.text(self.template if self.file is None else None), function)
+
+
+@dataclass
+class RangeOptions(Group):
+    """Which nonces are searched, and which of them is the answer."""
+
+    upto: Annotated[str | None, option("N", "Last nonce of the range", "--upto", "-n")] = None
+    start: Annotated[
+        str | None, option("N", "First nonce of the range", usual="the preset's first")
+    ] = None
+    count: Annotated[
+        int | None, option("N", "Number of proofs to find, in order", least=1, most=COUNT_MAX)
+    ] = None
+    highest: Annotated[
+        bool, flag("Highest hash of the range instead of the lowest", "--highest")
+    ] = False
+    fastest: Annotated[bool, flag("Any proof, from the nonces that hash fastest", "--fastest")] = (
+        False
+    )
+
+
+@dataclass
+class QuestionOptions(PuzzleOptions, RangeOptions):
+    """All that `solve` and `submit` ask."""
+
+    function: options.HashName = None
+
+    def typed(self, subject: Subject) -> TypedQuestion:
+        """The question about a subject that these options have read."""
+        return TypedQuestion(subject, self.wanted(), self.start, self.upto, self.count)
 
 
 class PuzzleTask(NamedTuple):
@@ -56,25 +126,6 @@ class PuzzleTask(NamedTuple):
     question: Question
     wanted: TargetOptions
     proofs: int | None = None
-
-    @classmethod
-    def to_search(
-        cls,
-        subject: Subject,
-        wanted: TargetOptions,
-        start: str | None,
-        upto: str | None,
-        count: int | None,
-    ) -> PuzzleTask:
-        """The task of `solve` and `submit`. With --upto alone, the lowest hash is wanted."""
-        from nonsuch.search.arguments import with_stamp_fields
-
-        subject = with_stamp_fields(subject)
-        nonces = subject.puzzle.nonce.count
-        first = None if start is None else parse_nonce(start, "--start", nonces)
-        stop = None if upto is None else parse_nonce(upto, "--upto", nonces) + 1
-        question = wanted.ask(subject, first, stop, FLAGS, has_count=count is not None)
-        return cls(_validate_and_warn(question), wanted, count)
 
     @classmethod
     def to_verify(
@@ -152,7 +203,7 @@ class PuzzleTask(NamedTuple):
 
 
 class TypedQuestion(NamedTuple):
-    """A question of `solve` as it was typed: a stamp does not have its random field yet."""
+    """A question as it was typed: a stamp does not have its random field yet."""
 
     subject: Subject
     wanted: TargetOptions
@@ -161,8 +212,15 @@ class TypedQuestion(NamedTuple):
     proofs: int | None
 
     def task(self) -> PuzzleTask:
-        """Read it. Raises `LocalError`."""
-        return PuzzleTask.to_search(*self)
+        """Read it. With --upto alone, the lowest hash is wanted. Raises `LocalError`."""
+        from nonsuch.search.arguments import with_stamp_fields
+
+        subject = with_stamp_fields(self.subject)
+        nonces = subject.puzzle.nonce.count
+        first = None if self.start is None else parse_nonce(self.start, "--start", nonces)
+        stop = None if self.upto is None else parse_nonce(self.upto, "--upto", nonces) + 1
+        question = self.wanted.ask(subject, first, stop, FLAGS, has_count=self.proofs is not None)
+        return PuzzleTask(_validate_and_warn(question), self.wanted, self.proofs)
 
 
 def _validate_and_warn(question: Question) -> Question:

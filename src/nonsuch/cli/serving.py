@@ -1,8 +1,8 @@
 """How a command runs a node: its journal, connections and engine, the jobs beside it, and its end.
 
-A command makes a core, and passes it to a `Service` with its ports, its engine and its jobs. The
-service logs the addresses of the node, prints how others can join, then starts the jobs, and
-stops at a signal.
+A command makes a core, and passes it to a `Service` with its ports, its jobs and its groups of
+options (`node_options.py`). The service logs the addresses of the node, prints how others can join,
+then starts the jobs, and stops at a signal.
 """
 
 from __future__ import annotations
@@ -14,20 +14,20 @@ import random
 import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
-from contextlib import AbstractContextManager, ExitStack, closing, suppress
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from functools import partial
 from itertools import chain
 from pathlib import Path
 from time import monotonic
-from types import FunctionType
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
-from nonsuch import registry
-from nonsuch.cli import options
-from nonsuch.cli.access import Access, parse_address
+from nonsuch.cli.access import parse_address
 from nonsuch.cli.facts import ConnectionsLimited, JournalChosen, Listening, MetricsServed, Stopped
 from nonsuch.cli.join_instructions import print_invitation
 from nonsuch.cli.logs import Logger, fact_logger
+from nonsuch.cli.node_options import SearchOptions, WatchOptions
+from nonsuch.cli.node_options import chosen_pool as chosen_pool
+from nonsuch.cli.node_options import opened_engine as opened_engine
 from nonsuch.cli.terminal import is_shown_live, live_line, warn
 from nonsuch.errors import LocalError, RecordsRefused
 from nonsuch.live.delegated_searches import DelegatedSearches
@@ -37,7 +37,6 @@ from nonsuch.live.journal.rules import GUESSED, recorded_rules, rule_options, ru
 from nonsuch.live.run import run
 from nonsuch.live.tcp import Address, Listener, reason_of
 from nonsuch.node import LOCAL, Clock, Core, Received
-from nonsuch.protocols.tokens import UPSTREAM_TOKEN_VARIABLE
 from nonsuch.reporting import Measured
 from nonsuch.support.system.durable_files import state_folder
 from nonsuch.support.system.open_files import files_advice, open_files_max
@@ -46,7 +45,7 @@ from nonsuch.support.text.addresses import HostPort
 from nonsuch.tally import COUNT_VARIABLE
 
 if TYPE_CHECKING:
-    from nonsuch.cli.node_dashboard import NodeDashboard
+    from nonsuch.cli.node_dashboard import Page
     from nonsuch.live.udp import Datagrams
     from nonsuch.search.engines.engine import Engine
 
@@ -83,8 +82,13 @@ class Service:
         such a function.
     :param jobs: Coroutine functions that get the `Node`. They start when peers can connect, and are
         cancelled when the node stops. The node goes on if a job returns.
-    :param watching: The node's own dashboard. The facts then go to the logger of `watching`, and
-        `log` gets only the last one, `Stopped`.
+    :param watching: The options of a command's parameter of the type `WatchOptions`, or of a class
+        based on it (`nonsuch.cli.node_options`). The service serves the metrics and the dashboard
+        that they ask for.
+    :param statistics: Returns the numbers for `--metrics` at a time of the event loop.
+    :param report: Returns what the node knows of an address at such a time, as `/mining.json`.
+    :param page: What `--dashboard` shows.
+    :param line: Returns the line that a terminal shows below the log, at such a time.
     :param started: Called with the `Node` when peers can connect, before the jobs start. By default
         the service logs `Listening` for each address.
     :param prepare: A job that ends before the service prints how others join, and starts the jobs.
@@ -95,6 +99,8 @@ class Service:
     :param datagrams: The node's UDP port, and the peers that it reaches through this port.
     :param journal: Keeps the records of `Persist`, and returns them in `Started`; see
         `open_journal`. The service closes it. Without a journal, no record is kept.
+    :param searching: The options of a parameter of the type `SearchOptions`, in place of `threads`,
+        `engine` and `pool`. `run` opens and closes their engine.
     :param threads: The number of threads for searches without an `engine`; by default as many as
         `nonsuch.solve` uses.
     :param engine: Runs the searches. The caller opens and closes it; see `opened_engine`.
@@ -107,32 +113,51 @@ class Service:
         core: Core,
         log: Logger,
         *jobs: Job,
-        watching: NodeDashboard | None = None,
+        watching: WatchOptions | None = None,
+        statistics: Callable[[float], Measured] | None = None,
+        report: Callable[[float, str], object] | None = None,
+        page: Page | None = None,
+        line: Callable[[float], str] | None = None,
         started: Callable[[Node], None] | None = None,
         prepare: Job | None = None,
         listeners: Iterable[Listener] = (),
         dial: Address | Mapping[str, Address] | None = None,
         datagrams: Datagrams | None = None,
         journal: Journal | None = None,
+        searching: SearchOptions | None = None,
         threads: int | None = None,
         engine: Engine | None = None,
         local: Callable[[object], None] | None = None,
         pool: DelegatedSearches | None = None,
     ) -> None:
-        self._core = core
-        self._log = log
-        self._observe = log if watching is None else watching.log
-        self._jobs = jobs if watching is None else (watching.serve, *jobs)
-        if pool is not None:
-            client = Service(
-                pool.core, self._observe, started=pool.on_ready, dial=pool.dial, local=pool.on_event
-            )
-            self._jobs += (client.run_beside,)
-        self._started = started or self._log_addresses
-        self._prepare = prepare
+        self._core, self._log, self._jobs = core, log, [*jobs]
+        self._started, self._prepare = started or self._log_addresses, prepare
         self._invites = False
         self._ready_node: asyncio.Queue[Node] = asyncio.Queue(1)
-        self._make_node: Callable[[], Node] = lambda: Node(
+        self.observe = log
+        """Gives a fact to the log, and to the dashboard if there is one."""
+        listeners, counted = [*listeners], None
+        if watching is not None and statistics is not None:
+            self._jobs.append(serve_metrics(watching.metrics, statistics, log, report))
+        if page is not None:
+            from nonsuch.cli.node_dashboard import open_dashboard  # Miners start sooner without it.
+
+            host = (datagrams or listeners[0]).host
+            if dashboard := open_dashboard(watching, page, host, log):
+                self.observe, counted = dashboard.log, dashboard.add_to_feed
+                self._jobs.insert(0, dashboard.serve)
+        if line is not None:
+            self._jobs.append(display_job(line, live_line))
+        self._open_engine = searching.own_engine if searching else lambda: nullcontext(engine)
+        if searching is not None:
+            threads, pool = searching.threads, searching.delegated
+        if pool is not None:
+            client = Service(
+                pool.core, self.observe, started=pool.on_ready, dial=pool.dial, local=pool.on_event
+            )
+            self._jobs.append(client.run_beside)
+        self._make_node = partial(
+            Node,
             core,
             listeners=listeners,
             dial=dial,
@@ -140,10 +165,11 @@ class Service:
             journal=journal,
             threads=threads,
             engine=engine,
-            observe=self._observe,
+            observe=self.observe,
             local=local,
             ready=self._on_ready,
-            counted=_hash_count_logger(watching),
+            # The dashboard of `nonsuch up` gets the counts of the hashes before the node's own.
+            counted=fact_logger(json=True) if os.environ.get(COUNT_VARIABLE) else counted,
             pool=pool,
         )
 
@@ -158,8 +184,9 @@ class Service:
             `failure`: the reason why another node has refused this one.
         """
         self._invites = True
-        run(self._make_node, self._run_background_jobs, crowd=crowd)
-        self._log(Stopped())
+        with self._open_engine() as engine:
+            run(lambda: self._make_node(engine=engine), self._run_background_jobs, crowd=crowd)
+            self._log(Stopped())
         if (why := getattr(self._core, "failure", None)) is not None:
             raise LocalError(f"{refused}: {why}")
         return 0
@@ -170,7 +197,7 @@ class Service:
 
     def _log_addresses(self, node: Node) -> None:
         for host, port in node.addresses:
-            self._observe(Listening(str(HostPort(host, port))))
+            self.observe(Listening(str(HostPort(host, port))))
 
     def _on_ready(self, node: Node) -> None:
         self._started(node)
@@ -184,13 +211,6 @@ class Service:
         if self._invites:
             print_invitation(node.addresses)
         await _run_concurrently(asyncio.Event().wait(), *(job(node) for job in self._jobs))
-
-
-def _hash_count_logger(watching: NodeDashboard | None) -> Logger | None:
-    """What gets the counts of a node's hashes: the dashboard of `nonsuch up`, or its own."""
-    if os.environ.get(COUNT_VARIABLE):
-        return fact_logger(json=True)
-    return None if watching is None else watching.counted
 
 
 async def _run_concurrently(*works: Awaitable[object]) -> None:
@@ -437,27 +457,3 @@ def _continue_chain(
         journal.record_rules(GUESSED * (is_guess and has_records) + rules.options)
         stack.pop_all()
     return journal
-
-
-def opened_engine(
-    name: str | None, threads: int | None, *, insecure: bool = False, device: str | None = None
-) -> AbstractContextManager[Engine]:
-    """Open the engine of this name, and close it at the end."""
-    from nonsuch.search.engines.factory import open_engine  # A pool starts sooner without it.
-
-    return closing(open_engine(name, threads, insecure=insecure, device=device))
-
-
-def chosen_pool(
-    context: options.Context, address: str | None, *own: str
-) -> DelegatedSearches | None:
-    """The `--pool`, or None. With a pool, the options for a node's `own` search are errors.
-
-    The pool never gets NONSUCH_TOKEN: that is for the node's dashboard or ledger server.
-    """
-    if address is None:
-        return None
-    options.refuse_useless(context, dict.fromkeys(own, "with --pool, the pool's miners search"))
-    access = Access.found(address, what="--pool", variable=UPSTREAM_TOKEN_VARIABLE)
-    network = registry.find(registry.USUAL)
-    return DelegatedSearches(*network.load(network.search_client, FunctionType)(access))

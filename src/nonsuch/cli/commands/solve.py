@@ -14,7 +14,7 @@ from nonsuch import Halt, LocalError, Progress, Proof
 from nonsuch.cli import EXIT_SIGNAL, options
 from nonsuch.cli.answer_output import AnswerPrinter, Source
 from nonsuch.cli.options import option
-from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions, TypedQuestion, read_subject
+from nonsuch.cli.puzzle_options import PuzzleTask, QuestionOptions, TypedQuestion
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.search.checkpointing import Checkpointer, Store
 from nonsuch.search.progress import describe_search
@@ -32,45 +32,20 @@ EXIT_TIMEOUT = 124
 ECHO_SECONDS = 0.1
 """`timeout` sends its signal twice at once. Only a later second signal drops the report."""
 
-_QUESTION = (
-    *("message", "template", "file", "preset", "function", "hexadecimal", "binary"),
-    *("start", "upto", "count", *TargetOptions._fields),
-)
-"""The parameters that say what is asked. Without them, `--resume` reads that from the file."""
-
 _POOL_USELESS = dict.fromkeys(
     ("threads", "engine", "device", "insecure", "resume", "checkpoint"),
     "the miners of the pool search; remove it, or --pool",
 ) | {"timeout": "the pool keeps the search; leave it there with `nonsuch submit --detach`"}
 _ALONE_USELESS = dict.fromkeys(
-    ("token_file", "key", "tls", "tls_ca"), "it is for the connection to a pool; add --pool"
+    options.CallOptions.names(), "it is for the connection to a pool; add --pool"
 )
 """Options without effect with --pool, or without it, and the reasons."""
 
 
 def solve(
     context: options.Context,
-    message: options.Message = None,
-    upto: options.Upto = None,
-    start: options.Start = None,
-    count: options.Count = None,
-    highest: options.Highest = False,
-    fastest: options.Fastest = False,
-    zeros: options.Zeros = None,
-    zero_bits: options.ZeroBits = None,
-    bits: options.Bits = None,
-    target: options.TargetText = None,
-    difficulty: options.Difficulty = None,
-    begins: options.Begins = None,
-    ends: options.Ends = None,
-    least: options.Least = None,
-    equals: options.Equals = None,
-    template: options.Template = None,
-    preset: options.PresetName = "plain",
-    function: options.HashName = None,
-    file: options.File = None,
-    hexadecimal: options.Hexadecimal = False,
-    binary: options.Binary = False,
+    *,
+    asked: QuestionOptions,
     threads: options.SlotThreads = None,
     engine: options.Engine = None,
     device: options.Device = None,
@@ -90,10 +65,7 @@ def solve(
     pool: Annotated[
         str | None, option("HOST:PORT", "Pool that searches instead, as with `submit`")
     ] = None,
-    token_file: options.TokenFile = None,
-    key: options.Key = None,
-    tls: options.Tls = False,
-    tls_ca: options.TlsAuthority = None,
+    calling: options.CallOptions,
     json: options.Json = False,
 ) -> int:
     """With --upto alone, the answer is the nonce from 0 to N with the lowest hash.
@@ -111,24 +83,17 @@ def solve(
     if resume is not None:
         options.refuse_useless(context, {"checkpoint": "--resume FILE saves in that file"})
     typed = None
-    if resume is None or any(options.is_typed(context, name) for name in _QUESTION):
+    if resume is None or any(options.is_typed(context, name) for name in asked.names()):
         if resume and not os.path.lexists(resume):  # Before the command waits for a message.
             raise LocalError(
                 f"there is no file {resume[:200]!r} to continue: if it is the message, put it"
                 " before --resume"
             )
-        subject = read_subject(
-            message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
-        )
-        targets = zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends
-        wanted = TargetOptions(*targets, highest or None, fastest or None)
-        typed = TypedQuestion(subject, wanted, start, upto, count)
+        typed = asked.typed(asked.subject(asked.message, asked.function))
     if pool is not None and typed is not None:
         from nonsuch import registry
-        from nonsuch.cli.access import Access
 
-        task = typed.task()
-        access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca, what="--pool")
+        task, access = typed.task(), calling.access(pool, "--pool")
         network = registry.find(registry.USUAL)
         return int(network.load(network.solver, FunctionType)(task, access, json=json))
     settings = _RunOptions(engine, threads, device, insecure, timeout, json)

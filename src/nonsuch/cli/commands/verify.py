@@ -10,10 +10,10 @@ import msgspec
 
 from nonsuch import LocalError, Puzzle, Raw
 from nonsuch.cli import EXIT_NO, options
-from nonsuch.cli.inputs import parse_nonce, read_message
+from nonsuch.cli.inputs import parse_nonce
 from nonsuch.cli.nonce_option import ambiguity_warning, as_written, possible_proofs, within_message
 from nonsuch.cli.options import option
-from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions, read_subject
+from nonsuch.cli.puzzle_options import PuzzleOptions, PuzzleTask, TargetOptions
 from nonsuch.cli.terminal import output, print_result, warn
 from nonsuch.cli.verify_output import NOTHING_CHECKED, ProofVerdict, StampReport, VerifyReport
 from nonsuch.work import bitcoin_header, hashcash_mail
@@ -32,7 +32,7 @@ _HAS_NONCE = (
 
 
 def verify(
-    message: options.Message = None,
+    *,
     nonce: Annotated[
         str | None,
         option("N", "Nonce to check: a number, or its characters", usual="the one in the message"),
@@ -43,20 +43,7 @@ def verify(
             "Hash function, or the expected hash; twice for both", metavar="NAME|HEX"
         ),
     ] = None,
-    zeros: options.Zeros = None,
-    zero_bits: options.ZeroBits = None,
-    bits: options.Bits = None,
-    target: options.TargetText = None,
-    difficulty: options.Difficulty = None,
-    begins: options.Begins = None,
-    ends: options.Ends = None,
-    least: options.Least = None,
-    equals: options.Equals = None,
-    template: options.Template = None,
-    preset: options.PresetName = "plain",
-    file: options.File = None,
-    hexadecimal: options.Hexadecimal = False,
-    binary: options.Binary = False,
+    asked: PuzzleOptions,
     json: options.Json = False,
 ) -> int:
     """The hash of message and nonce is compared with the target, and with --hash HEX.
@@ -71,26 +58,23 @@ def verify(
 
     Example: nonsuch verify "Your transaction data" --nonce 154 --zeros 2
     """
-    chosen = preset_named(preset)
+    preset, chosen = asked.preset, preset_named(asked.preset)
     if nonce is None and chosen.document is None and chosen.nonce_of is None:
         raise LocalError(
             "add --nonce N: the nonce to check, and leave it out of the message; for a block or a"
             " mail that has its own, add --preset bitcoin or --preset hashcash"
         )
     function, claimed = _hash_name_and_digest(hashes or [])
-    wanted = TargetOptions(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
-    if template is None:
-        mail = preset == "hashcash"
-        raw = read_message(message, file, hexadecimal=hexadecimal, binary=binary, mail=mail)
+    wanted = asked.wanted()
+    if asked.template is None:
+        raw = asked.text(asked.message, mail=preset == "hashcash")
         if chosen.takes_blocks:
             raw, remark = bitcoin_header.select_block(raw, claimed)
             if remark:
                 warn(remark)
         verdicts = _verify_message(Subject.of(raw, preset, function), raw, nonce, claimed, wanted)
     else:
-        subject = read_subject(
-            message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
-        )
+        subject = asked.subject(asked.message, function)
         verdicts = [_verify_subject(subject, nonce, claimed, wanted)]
     print_result(_json_report(verdicts), lambda: _print_verdicts(verdicts), json=json)
     if json and verdicts[0].note == NOTHING_CHECKED:

@@ -4,20 +4,27 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from functools import partial
 from typing import Annotated, cast
 
 import msgspec
 
 from nonsuch.cli import options, serving
-from nonsuch.cli.access import check_strangers, parse_address
+from nonsuch.cli.access import parse_address
 from nonsuch.cli.daily_cost import ChainSize, report_daily_cost
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.node_dashboard import NodeDashboard, Page, dashboard_token
+from nonsuch.cli.node_dashboard import Page
+from nonsuch.cli.node_options import (
+    ListenOptions,
+    SearchOptions,
+    TokenDashboardOptions,
+    WatchOptions,
+)
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.serving import Job, Service, display_job, new_rng
-from nonsuch.cli.terminal import is_shown_live, live_line, live_picture
+from nonsuch.cli.terminal import is_shown_live, live_picture
 from nonsuch.live.child_processes import Child, Children
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
@@ -61,7 +68,8 @@ class AgentEnded(msgspec.Struct, frozen=True):
 
 @joinable(JoinMethod("agents", WITHOUT_TOKEN, "{program} agent {address}", COORDINATOR_PORT))
 def coordinator(
-    host: options.Host = "127.0.0.1",
+    *,
+    listening: Annotated[ListenOptions, "agents"],
     port: Annotated[int, options.port("Port for agents")] = COORDINATOR_PORT,
     agents: Annotated[
         int,
@@ -82,13 +90,8 @@ def coordinator(
     journal: Annotated[
         str | None, options.journal("the chain", "one for each port and rules")
     ] = None,
-    insecure: Annotated[bool, options.insecure("agents")] = False,
-    dashboard: options.Dashboard = None,
-    token_file: options.DashboardTokenFile = None,
-    metrics: options.Metrics = None,
-    verbose: Annotated[bool, options.verbose("every block")] = False,
-    json: options.JsonLines = False,
     rounds: bool = SETTINGS.rounds,
+    watching: Annotated[TokenDashboardOptions, "every block"],
 ) -> int:
     """Each solved header becomes the next block of a blockchain; the first valid answer wins.
 
@@ -98,9 +101,8 @@ def coordinator(
 
     Example: nonsuch coordinator --agents 2 --rounds
     """
-    token = dashboard_token(dashboard, token_file)
-    check_strangers(host, "agents", insecure=insecure)
-    log = _BlockLog(json=json, verbose=verbose or json, rounds=rounds)
+    json = watching.json
+    log = _BlockLog(json=json, verbose=watching.verbose or json, rounds=rounds)
     settings = CoordinatorSettings(
         target=chosen_target(target) or STOCK_TARGET,
         block_seconds=block_seconds,
@@ -116,48 +118,49 @@ def coordinator(
     opened = serving.open_chain_journal(
         journal, records, "coordinator", "coordinator", port, rules=rules, log=log
     )
-    title = f"Coordinator on {socket.gethostname()}"
-    name = settings.name
-    watching = NodeDashboard(
-        dashboard,
-        Page("coordinator", name, "coordinator", title, host, token, json=json),
-        log,
+    page = Page(
+        "coordinator",
+        settings.name,
+        "coordinator",
+        f"Coordinator on {socket.gethostname()}",
         look=lambda now: [_dashboard_agents(core.statistics(now))],
     )
-    jobs: list[Job] = [serving.send_time, serving.serve_metrics(metrics, core.statistics, log)]
+    jobs: list[Job] = [serving.send_time]
     if settings.retarget == "none":  # The other rules slow the chain by themselves.
         slower = "raise --block-seconds" if rounds else "add --rounds, or lower --target"
         jobs.append(
-            report_daily_cost(
-                lambda: ChainSize(core.counts["accepted"], core.ledger.height + 1),
-                opened,
-                log,
-                f"to slow it, {slower}",
-            )
+            report_daily_cost(lambda: _chain_size(core), opened, log, f"to slow it, {slower}")
         )
     if agents:
         # People see a header in the line of its block. Each agent's copy would bury that line.
-        jobs.append(lambda node: _run_agents(agents, log, node, logs_headers=verbose and json))
+        jobs.append(partial(_run_agents, agents, log, logs_headers=watching.verbose and json))
     if is_shown_live():
         jobs.append(
             display_job(lambda now: _status_table(core.statistics(now), log.block), live_picture)
         )
-    listeners = [Listener(host, port, HeaderWire)]
-    return Service(core, log, *jobs, watching=watching, listeners=listeners, journal=opened).run()
+    return Service(
+        core,
+        log,
+        *jobs,
+        watching=watching,
+        statistics=core.statistics,
+        page=page,
+        listeners=[Listener(listening.host, port, HeaderWire)],
+        journal=opened,
+    ).run()
+
+
+def _chain_size(core: Coordinator) -> ChainSize:
+    return ChainSize(core.counts["accepted"], core.ledger.height + 1)
 
 
 def agent(
-    context: options.Context,
     address: Annotated[
         str, argument("COORDINATOR", "Address of the coordinator: HOST:PORT or HOST")
     ] = f"127.0.0.1:{COORDINATOR_PORT}",
-    threads: options.SlotThreads = None,
-    engine: options.Engine = None,
-    device: options.Device = None,
-    insecure: options.InsecureEngine = False,
-    verbose: Annotated[bool, options.verbose("every header and answer")] = False,
-    json: options.JsonLines = False,
-    pool: options.SearchPool = None,
+    *,
+    searching: SearchOptions,
+    watching: Annotated[WatchOptions, "every header and answer"],
 ) -> int:
     """The agent searches the newest header of the coordinator, until Ctrl-C.
 
@@ -167,13 +170,15 @@ def agent(
     """
     host_port = parse_address(address, "COORDINATOR", COORDINATOR_PORT)
     core = Agent(AgentSettings(), new_rng())
-    log = fact_logger(json=json, verbose=verbose or json)
-    line = display_job(lambda _now: _agent_status_line(core, host_port), live_line)
-    dial = Address(*host_port, HeaderWire)
-    if search_pool := serving.chosen_pool(context, pool, *options.ENGINE_OPTIONS):
-        return Service(core, log, line, dial=dial, pool=search_pool).run()
-    with serving.opened_engine(engine, threads, insecure=insecure, device=device) as opened:
-        return Service(core, log, line, dial=dial, engine=opened).run()
+    return Service(
+        core,
+        watching.logger(),
+        watching=watching,
+        statistics=lambda _now: core.statistics(),
+        line=lambda _now: _agent_status_line(core, host_port),
+        dial=Address(*host_port, HeaderWire),
+        searching=searching,
+    ).run()
 
 
 def _agent_status_line(core: Agent, address: HostPort) -> str:

@@ -55,19 +55,14 @@ class CoordinatorStatistics(msgspec.Struct, frozen=True):
 class AgentStatistics(msgspec.Struct, frozen=True):
     """An agent. Counts begin with its start."""
 
+    metrics_prefix: ClassVar = "nonsuch_agent"
+
     coordinator: str
     """The coordinator's address; empty without a connection."""
 
-    searching: bool
-    headers: int
-    """Headers that have arrived."""
-
-    answers: int
-    """Answers that were sent."""
-
-    exhausted: int
-    """How often all nonces of a header were tried without an answer."""
-
-    hashes: int
-    rate: float
-    """Hashes a second while it was searching."""
+    searching: Annotated[bool, Gauge("Whether the agent is searching")]
+    headers: Annotated[int, Counter("Headers received")]
+    answers: Annotated[int, Counter("Answers sent")]
+    exhausted: Annotated[int, Counter("Headers whose nonces were all tried without an answer")]
+    hashes: Annotated[int, Counter("Hashes computed")]
+    rate: Annotated[float, Gauge("Hashes per second while the agent was searching")]

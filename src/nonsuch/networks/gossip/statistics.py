@@ -2,41 +2,30 @@
 
 from __future__ import annotations
 
+from typing import Annotated, ClassVar
+
 import msgspec
+
+from nonsuch.reporting import Counter, Gauge
 
 
 class GossipStatistics(msgspec.Struct, frozen=True):
     """A snapshot. Counts begin at the start of the process."""
 
-    height: int
-    """Height of the tip: 0 for the genesis, -1 if there is no chain yet."""
+    metrics_prefix: ClassVar = "nonsuch_gossip"
 
+    height: Annotated[int, Gauge("Height of the tip, or -1 before the first block")]
     tip: str
     """Id of the tip in hex."""
 
-    blocks: int
-    """Blocks in the tree, including side branches."""
-
-    orphans: int
-    """Blocks that wait for a parent."""
-
-    mined: int
-    """Blocks that this miner found."""
-
-    reorgs: int
-    """How often another branch became the best."""
-
-    received: int
-    """Well-formed blocks received."""
-
-    invalid: int
-    """Invalid datagrams and blocks received."""
-
-    payloads: int
-    """Payloads that wait to be mined."""
-
-    peers: int
-    """Configured peers."""
+    blocks: Annotated[int, Gauge("Blocks in the tree, side branches included")]
+    orphans: Annotated[int, Gauge("Blocks that wait for a parent")]
+    mined: Annotated[int, Counter("Blocks found by this miner")]
+    reorgs: Annotated[int, Counter("Times that another branch became the best chain")]
+    received: Annotated[int, Counter("Well-formed blocks received")]
+    invalid: Annotated[int, Counter("Invalid datagrams and blocks received")]
+    payloads: Annotated[int, Gauge("Payloads that wait to be mined")]
+    peers: Annotated[int, Gauge("Peers configured")]
 
 
 class NeighbourStatistics(msgspec.Struct, frozen=True):

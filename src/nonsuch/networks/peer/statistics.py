@@ -3,69 +3,47 @@
 from __future__ import annotations
 
 import re
+from typing import Annotated, ClassVar
 
 import msgspec
 
 from nonsuch.errors import LocalError
+from nonsuch.reporting import Counter, Gauge
 
 
 class Standing(msgspec.Struct, frozen=True):
     """How far a peer is: the part of its state that depends on the kind of its chain."""
 
-    height: int
-    """The height of the tip; the genesis has 0."""
-
+    height: Annotated[int, Gauge("Height of the tip; the genesis block has 0")]
     tip: str
     """The id of the tip in hex."""
 
-    work: float
-    """Expected number of hashes for the best chain."""
-
-    blocks: int
-    """Blocks in the tree, side branches included."""
-
-    waiting: int
-    """Transactions from my mempool."""
-
-    reorgs: int
-    """How often another branch became the best chain."""
-
-    syncing: bool
-    """Whether the peer is fetching blocks."""
-
-    mining: bool
+    work: Annotated[float, Gauge("Expected number of hashes for the best chain")]
+    blocks: Annotated[int, Gauge("Blocks in the tree, side branches included")]
+    waiting: Annotated[int, Gauge("Transactions in the mempool")]
+    reorgs: Annotated[int, Counter("Times that another branch became the best chain")]
+    syncing: Annotated[bool, Gauge("Whether the peer is fetching blocks")]
+    mining: Annotated[bool, Gauge("Whether the peer is searching for a block")]
 
 
 class PeerStatistics(Standing, frozen=True):
     """The state of a peer. Counts begin with its start."""
 
+    metrics_prefix: ClassVar = "nonsuch_peer"
+
     name: str
     seconds: float
     """Time since the start."""
 
-    connections: int
-    peers: int
-    """Connections to peers that have said hello."""
-
-    neighbours: int
-    """Configured neighbours, and the discovered peers that this peer has called."""
-
-    neighbours_reached: int
-    mined: int
-    """Blocks found by this peer."""
-
-    accepted: int
-    """Transactions that were accepted."""
-
-    refused: int
-    """Transactions of clients that were refused."""
-
-    errors: int
-    """Errors of other peers and clients."""
-
-    dropped: int
-    """Connections that this peer has ended."""
-
+    connections: Annotated[int, Gauge("Connections of peers and clients")]
+    peers: Annotated[int, Gauge("Connections to peers that have said hello")]
+    neighbours: Annotated[int, Gauge("Neighbours: configured, or discovered and called")]
+    neighbours_reached: Annotated[int, Gauge("Neighbours connected")]
+    mined: Annotated[int, Counter("Blocks found by this peer")]
+    accepted: Annotated[int, Counter("Transactions accepted")]
+    refused: Annotated[int, Counter("Transactions of clients that were refused")]
+    errors: Annotated[int, Counter("Errors of other peers and clients")]
+    dropped: Annotated[int, Counter("Connections closed by this peer")]
     callers: int = 0
     """Peers that have connected to this one, without the neighbours that it has reached itself."""
 

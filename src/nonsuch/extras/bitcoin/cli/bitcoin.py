@@ -18,7 +18,7 @@ from nonsuch.cli import options
 from nonsuch.cli.facts import Stopped
 from nonsuch.cli.join_instructions import JoinMethod, is_for_people, joinable
 from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.node_dashboard import NodeDashboard, Page, dashboard_token
+from nonsuch.cli.node_options import HeadlessOptions
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.serving import connections_possible, new_rng, open_journal, origin_seconds
 from nonsuch.cli.terminal import errors
@@ -26,7 +26,7 @@ from nonsuch.extras.bitcoin.bitcoind.block_store import POOL_JOURNAL
 from nonsuch.extras.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.extras.bitcoin.bitcoind.random_payments import PAYMENTS_MAX
 from nonsuch.extras.bitcoin.bitcoind.rpc_server import PORT, RpcServer, write_cookie
-from nonsuch.extras.bitcoin.cli.pool import SETTINGS, MinerPort, run_pool
+from nonsuch.extras.bitcoin.cli.pool import PAGE, SETTINGS, VERBOSE, MinerPort, run_pool
 from nonsuch.extras.bitcoin.cli.stratum2_key import KeyFile, StratumVersions
 from nonsuch.extras.bitcoin.pool import records
 from nonsuch.extras.bitcoin.pool.facts import MinerJoined, MinerLeft
@@ -48,11 +48,6 @@ AGAIN_SECONDS = 1.0
 AGAIN_SECONDS_MAX = 60.0
 """The pause before that miner starts again after its end. It doubles while the miner ends within
 the longer time."""
-
-TITLE = "Bitcoin pool on regtest"
-"""The title of the dashboard."""
-
-_HEADLESS_USELESS = dict.fromkeys(("dashboard", "token_file"), "--headless has no dashboard")
 
 
 ChainFolder = Annotated[
@@ -79,7 +74,6 @@ class MinerEnded(Struct, frozen=True):
     )
 )
 def bitcoin(
-    context: options.Context,
     host: options.Host = "127.0.0.1",
     port: MinerPort = service_detection.STRATUM.port,
     miner: Annotated[
@@ -89,10 +83,8 @@ def bitcoin(
     data: ChainFolder = None,
     transactions: TransactionCount = 0,
     key_file: KeyFile = None,
-    dashboard: options.Dashboard = "",
-    headless: Annotated[bool, flag("No dashboard", "--headless")] = False,
-    token_file: options.DashboardTokenFile = None,
-    json: options.JsonLines = False,
+    *,
+    watching: Annotated[HeadlessOptions, VERBOSE],
 ) -> int:
     """Any miner that speaks Stratum can connect and find blocks.
 
@@ -103,10 +95,7 @@ def bitcoin(
 
     Example: nonsuch bitcoin --host 0.0.0.0
     """
-    if headless:
-        options.refuse_useless(context, _HEADLESS_USELESS)
-    token = dashboard_token(dashboard, token_file)
-    log = fact_logger(json=json)
+    log = watching.logger(json_has_all=False)
     settings = PoolSettings(
         chain="regtest",
         block_seconds=block_seconds,
@@ -119,24 +108,18 @@ def bitcoin(
         versions = StratumVersions(key_file, journal, log)
         opened = open_journal(journal, records, "Stratum pool", flag="--data FOLDER")
         core = StratumPool(settings, new_rng(), origin_seconds(), key=versions.key)
-        watching = NodeDashboard(
-            None if headless else dashboard,
-            Page("bitcoin", "pool", "pool", TITLE, host, token, json=json),
-            own,
-            look=lambda now: [core.statistics(now), core.week(now), *versions.urls],
-            is_optional=True,
-        )
         return run_pool(
             chain,
             core,
+            versions,
             own,
-            versions.run,
             _print_how_to_connect,
             lambda _node: chain.keep(),
             *([own.run] if miner else []),
-            listener=versions.listener(host, port),
+            address=HostPort(host, port),
             journal=opened,
             watching=watching,
+            page=PAGE._replace(is_optional=True),
         )
     finally:
         run_in_loop(chain.close())

@@ -12,10 +12,9 @@ from typing import Annotated
 from nonsuch import __version__, reporting
 from nonsuch.cli import options, serving
 from nonsuch.cli.access import client_tls, parse_address
-from nonsuch.cli.logs import fact_logger
+from nonsuch.cli.node_options import EngineOptions, WatchOptions
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.serving import Service, new_rng
-from nonsuch.cli.terminal import live_line
 from nonsuch.errors import LocalError, check_text
 from nonsuch.extras.bitcoin.difficulty import format_difficulty
 from nonsuch.extras.bitcoin.miner.link import Login
@@ -66,14 +65,11 @@ def miner(
     no_version_rolling: Annotated[
         bool, flag("Shares without changed version bits (BIP 310)", "--no-version-rolling")
     ] = False,
-    threads: options.SlotThreads = None,
-    engine: options.Engine = None,
-    device: options.Device = None,
+    *,
+    searching: EngineOptions,
     tls: options.Tls = False,
     tls_ca: options.TlsAuthority = None,
-    insecure: options.InsecureEngine = False,
-    verbose: Annotated[bool, options.verbose("every job and share")] = False,
-    json: options.JsonLines = False,
+    watching: Annotated[WatchOptions, "every job and share"],
 ) -> int:
     """The miner searches the jobs of any pool that speaks Stratum, until Ctrl-C.
 
@@ -94,19 +90,27 @@ def miner(
     validate_user(user)
     check_text(password, "--password")
     # Only some processors gain by it. This one stands for those of a cluster too.
-    rolls = not no_version_rolling and engine != GPU and device is None and shares_words()
+    has_gpu = searching.engine == GPU or searching.device is not None
+    rolls = not (no_version_rolling or has_gpu) and shares_words()
     login = Login(user, password, difficulty, f"nonsuch/{__version__}", rolls)
     core = StratumMiner(login, new_rng(), stratum2, serving.origin_seconds())
     secure = client_tls(tls=tls or is_secure, authority=tls_ca)
     ports = _Ports(Address(*address, wire, secure, needed=True))
-    log = fact_logger(json=json, verbose=verbose or json)
+    log = watching.logger()
     if stratum2 and not stratum2.key:
         log(PoolUnchecked())
-    line = serving.display_job(lambda now: _status_line(core.statistics(now), address), live_line)
-    with serving.opened_engine(engine, threads, insecure=insecure, device=device) as opened:
-        capacity = partial(send_capacity, engine=opened, emit=log)
-        service = Service(core, log, capacity, line, serving.send_time, dial=ports, engine=opened)
-        return service.run(refused=refused)
+    with searching.opened() as engine:
+        return Service(
+            core,
+            log,
+            partial(send_capacity, engine=engine, emit=log),
+            serving.send_time,
+            watching=watching,
+            statistics=core.statistics,
+            line=lambda now: _status_line(core.statistics(now), address),
+            dial=ports,
+            engine=engine,
+        ).run(refused=refused)
 
 
 def _parse_stratum2_url(text: str) -> PoolAddress | None:

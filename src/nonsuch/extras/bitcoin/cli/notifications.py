@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import Annotated
 
 from nonsuch import LocalError, __version__
+from nonsuch.cli.facts import Stopped
 from nonsuch.cli.logs import Logger
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import printable
@@ -71,6 +72,8 @@ class Notifier:
 
     def _on_fact(self, fact: object) -> None:
         self._log(fact)
+        if isinstance(fact, Stopped):  # The event loop has ended.
+            return
         if self._notices.on_fact(fact, _loop_time()) and self._has_news is not None:
             self._has_news.set()
 

@@ -12,11 +12,11 @@ from nonsuch.cli import options, serving
 from nonsuch.cli.access import server_tls
 from nonsuch.cli.facts import Stopped
 from nonsuch.cli.join_instructions import JoinMethod, joinable
-from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.node_dashboard import NodeDashboard, Page, dashboard_token
+from nonsuch.cli.logs import Logger
+from nonsuch.cli.node_dashboard import Page
+from nonsuch.cli.node_options import TokenDashboardOptions
 from nonsuch.cli.options import option
 from nonsuch.cli.serving import Job, Service, journal_path, new_rng, open_journal, origin_seconds
-from nonsuch.cli.terminal import live_line
 from nonsuch.extras.bitcoin.bitcoind.fallback import FallbackNode
 from nonsuch.extras.bitcoin.bitcoind.follower import follow
 from nonsuch.extras.bitcoin.bitcoind.interface import BitcoinNode
@@ -33,14 +33,19 @@ from nonsuch.extras.bitcoin.share_hash import generated_hash
 from nonsuch.live.child_processes import has_parent
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
-from nonsuch.live.tcp import Listener
 from nonsuch.node import LOCAL, Received
 from nonsuch.protocols import service_detection
+from nonsuch.support.text.addresses import HostPort
 from nonsuch.support.text.formatting import format_count, format_rate, plural
 
 SETTINGS = options.options_of(PoolSettings(chain="regtest"))
 
 REPORT_SECONDS = 1.0
+
+PAGE = Page("bitcoin", "pool", "pool", "Bitcoin pool on regtest")
+
+VERBOSE = "refused shares and difficulties"
+"""What --verbose adds to the log of a pool."""
 
 MinerPort = Annotated[int, options.port("Port for miners")]
 
@@ -69,13 +74,10 @@ def pool(
     key_file: KeyFile = None,
     tls_cert: options.TlsCertificate = None,
     tls_key: options.TlsKey = None,
-    dashboard: options.Dashboard = None,
-    token_file: options.DashboardTokenFile = None,
-    metrics: options.Metrics = None,
     notify: Urls = None,
     notify_command: Commands = None,
-    verbose: Annotated[bool, options.verbose("refused shares and difficulties")] = False,
-    json: options.JsonLines = False,
+    *,
+    watching: Annotated[TokenDashboardOptions, VERBOSE],
 ) -> int:
     """Miners search for blocks, and the finder of a block gets its whole reward.
 
@@ -90,8 +92,7 @@ def pool(
 
     Example: nonsuch bitcoin pool --node http://127.0.0.1:8332 --cookie .cookie --address ADDRESS
     """
-    token = dashboard_token(dashboard, token_file)
-    log = fact_logger(json=json, verbose=verbose)
+    log = watching.logger(json_has_all=False)
     notifier = Notifier(notify, notify_command, log)
     tls = server_tls(tls_cert, tls_key)
     own_payee(address, "regtest")  # Report a typing error before the node names its chain.
@@ -114,25 +115,18 @@ def pool(
         connections_max=serving.connections_possible(connections, log),
     )
     core = StratumPool(settings, new_rng(), origin_seconds(), generated_hash(), versions.key)
-    title = f"Bitcoin pool on {socket.gethostname()}"
-    watching = NodeDashboard(
-        dashboard,
-        Page("bitcoin", "pool", "pool", title, host, token, json=json),
-        notifier.log,
-        look=lambda now: [core.statistics(now), core.week(now), *versions.urls],
-    )
     return run_pool(
         source,
         core,
-        log,
-        serving.serve_metrics(metrics, core.measured, log, core.report),
+        versions,
+        notifier.log,
         notifier.run,
-        versions.run,
         *([lambda _node: fallback.watch()] if len(nodes) > 1 else []),
         *([lambda _node: _log_statistics(core, log)] if has_parent() else []),
-        listener=versions.listener(host, port),
+        address=HostPort(host, port),
         journal=open_journal(journal, records, "Stratum pool", *journal_names(source.chain), port),
         watching=watching,
+        page=PAGE._replace(title=f"Bitcoin pool on {socket.gethostname()}"),
         crowd=True,
     )
 
@@ -148,16 +142,18 @@ def journal_names(chain: str) -> tuple[str, ...]:
 def run_pool(
     source: BitcoinNode,
     core: StratumPool,
+    versions: StratumVersions,
     log: Logger,
     *jobs: Job,
-    listener: Listener,
+    address: HostPort,
     journal: Journal | None,
-    watching: NodeDashboard,
+    watching: TokenDashboardOptions,
+    page: Page,
     crowd: bool = False,
 ) -> int:
     """Run a pool in front of a Bitcoin node until a signal, and return the exit code.
 
-    `jobs` run beside it, and `watching` is its dashboard. For `crowd` see `live.run`.
+    Miners connect at `address`, and `jobs` run beside it. For the other parameters see `Service`.
     """
     blocks: asyncio.Queue[ToNode] = asyncio.Queue()
 
@@ -173,10 +169,14 @@ def run_pool(
         log,
         follow_node,
         serving.send_time,
-        serving.display_job(lambda now: _status_line(core.statistics(now)), live_line),
+        versions.run,
         *jobs,
         watching=watching,
-        listeners=[listener],
+        statistics=core.measured,
+        report=core.report,
+        page=page._replace(look=lambda now: [core.statistics(now), core.week(now), *versions.urls]),
+        line=lambda now: _status_line(core.statistics(now)),
+        listeners=[versions.listener(*address)],
         journal=journal,
         local=ask_node,
     ).run(crowd=crowd)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
+from typing import Annotated, ClassVar
 
 import msgspec
 
@@ -11,6 +12,7 @@ from nonsuch.core import BaseCore
 from nonsuch.extras.bitcoin.difficulty import share_difficulty
 from nonsuch.extras.bitcoin.messages import Accepted, Code, Refused
 from nonsuch.extras.bitcoin.miner import facts
+from nonsuch.reporting import Counter, Gauge
 
 REFUSED_REPORTED = 10
 """After this number of refused shares in a row, the miner warns its owner. One or two are usual
@@ -29,29 +31,20 @@ MARKS_MAX = 30
 class MinerStatistics(msgspec.Struct, frozen=True):
     """The state of a miner. Counts begin with its start."""
 
+    metrics_prefix: ClassVar = "nonsuch_bitcoin_miner"
+
     pool: str
     """The address of the pool; empty without a connection."""
 
-    difficulty: float
-    """The share difficulty of the present job; 0 without a job."""
-
-    accepted: int
-    stale: int
-    """Shares that came too late."""
-
-    refused: dict[str, int]
-    """Other refused shares, by the pool's reason."""
-
+    difficulty: Annotated[float, Gauge("Share difficulty of the present job; 0 without a job")]
+    accepted: Annotated[int, Counter("Shares accepted")]
+    stale: Annotated[int, Counter("Shares that came too late")]
+    refused: Annotated[dict[str, int], Counter("Other refused shares, by the pool's reason")]
     unanswered: int
-    blocks: int
-    """Shares that could be a block."""
-
-    best: float
-    """The highest difficulty that a share of this miner has met; 0 without a share."""
-
-    hashes: int
-    rate: float
-    """Hashes a second in the last half minute."""
+    blocks: Annotated[int, Counter("Shares that could be a block")]
+    best: Annotated[float, Gauge("Highest difficulty that a share has met; 0 without a share")]
+    hashes: Annotated[int, Counter("Hashes computed")]
+    rate: Annotated[float, Gauge("Hashes per second in the last half minute")]
 
 
 class _Share(msgspec.Struct, frozen=True, gc=False):

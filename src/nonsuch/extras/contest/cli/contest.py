@@ -10,21 +10,19 @@ from typing import Annotated
 import msgspec
 
 from nonsuch.cli import options, serving
-from nonsuch.cli.access import read_token
 from nonsuch.cli.join_instructions import JoinMethod, joinable
-from nonsuch.cli.logs import fact_logger
-from nonsuch.cli.node_dashboard import Page
 from nonsuch.cli.options import flag, is_typed, option, refuse_useless
 from nonsuch.cli.serving import Job, Service
 from nonsuch.errors import LocalError
+from nonsuch.extras.class_lists.cli import ColumnOptions
 from nonsuch.extras.class_lists.csv_files import SEPARATORS
 from nonsuch.extras.contest import namechain_wire as mit
 from nonsuch.extras.contest import records
-from nonsuch.extras.contest.cli.dashboard import LecturerPage, lasting_token
+from nonsuch.extras.contest.cli.dashboard import Lecturer, LecturerOptions
 from nonsuch.extras.contest.cli.file_audit import read_task
 from nonsuch.extras.contest.cli.marks_files import MarksFiles
-from nonsuch.extras.contest.cli.marks_tables import JOURNAL, title_of
-from nonsuch.extras.contest.cli.students import Chosen, facts_of, read_people
+from nonsuch.extras.contest.cli.marks_tables import JOURNAL
+from nonsuch.extras.contest.cli.students import facts_of, read_people
 from nonsuch.extras.contest.contest import Contest
 from nonsuch.extras.contest.judge import ANSWERS_MAX
 from nonsuch.extras.contest.marks import MINE, TASKS
@@ -37,7 +35,7 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.protocols import service_detection
 from nonsuch.reporting import Fact
-from nonsuch.support.text.addresses import is_loopback, own_host
+from nonsuch.support.text.addresses import own_host
 from nonsuch.support.text.quantities import check_bounds, parse_number
 from nonsuch.work.namechain import BLOCK_CHARACTERS_MAX, ZERO_BITS
 
@@ -50,8 +48,6 @@ and a good program in C is faster than the last one."""
 SWITCH_SECONDS = 0.0005
 """How long Python's other threads wait for the one that reads lines. With its usual 5 ms, the
 journal's thread would delay all blocks by 30 ms while a student's program floods the contest."""
-
-NO_PAGE = "--headless has no dashboard"
 
 
 class PointsNotKept(Fact, frozen=True):
@@ -71,9 +67,8 @@ def contest(
     students: Annotated[
         Path | None, option("PATH", "List of students (.csv or .xlsx)", usual="free names")
     ] = None,
-    name_column: options.NameColumns = None,
-    id_column: options.IdColumn = None,
-    mail_column: options.MailColumn = None,
+    *,
+    columns: ColumnOptions,
     block_seconds: float = SETTINGS.block_seconds,
     zero_bits: int = SETTINGS.zero_bits,
     task: int = SETTINGS.task,
@@ -91,15 +86,7 @@ def contest(
     namechain: Annotated[
         bool, flag("MIT's NameChain too, at ports 6262 and 6299", "--namechain")
     ] = False,
-    dashboard: options.Dashboard = "",
-    headless: Annotated[bool, flag("Typed commands instead of a dashboard", "--headless")] = False,
-    full_names: Annotated[
-        bool, flag("Full names, absences and mistakes for all readers", "--full-names")
-    ] = False,
-    token_file: options.DashboardTokenFile = None,
-    metrics: options.Metrics = None,
-    verbose: Annotated[bool, options.verbose("every answer")] = False,
-    json: options.JsonLines = False,
+    watching: Annotated[LecturerOptions, "every answer"],
 ) -> int:
     """Students connect with nc or a program of their own, and send lines of text.
 
@@ -109,13 +96,10 @@ def contest(
 
     Example: nonsuch contest --host 0.0.0.0 --data week3
     """
-    if headless:
-        refuse_useless(context, dict.fromkeys(("dashboard", "full_names", "token_file"), NO_PAGE))
     if students is None:
-        columns = ("name_column", "id_column", "mail_column")
-        refuse_useless(context, dict.fromkeys(columns, "it needs a list; add --students"))
+        refuse_useless(context, dict.fromkeys(columns.names(), "it needs a list; add --students"))
     sys.setswitchinterval(SWITCH_SECONDS)
-    log = fact_logger(json=json, verbose=verbose or json)
+    log = watching.logger()
     settings = ContestSettings(
         block_seconds=block_seconds,
         zero_bits=zero_bits,
@@ -137,7 +121,7 @@ def contest(
     listing = Listing()
     separator = SEPARATORS[0]
     if students is not None:
-        chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
+        chosen = columns.chosen()
         listed = read_people(students, chosen)
         people += listed.people
         listing = Listing((listed.columns, *listed.cells), listed.former)
@@ -152,7 +136,8 @@ def contest(
     people += (Person(name, code, records.BUILT_IN) for code, name in miners.items())
     reached = None if data is None else read_task(data)
     core = Contest(settings, serving.new_rng(), serving.origin_seconds(), people, listing, reached)
-    jobs: list[Job] = [serving.send_time, serving.serve_metrics(metrics, core.statistics, log)]
+    lecturer = Lecturer(core, watching, log)
+    jobs: list[Job] = [lecturer.serve, serving.send_time]
     jobs += (_practice_miner_job(code, PRACTICE[name]) for code, name in miners.items())
     if data is not None:
         jobs.append(MarksFiles(core, data, separator).keep_up_to_date)
@@ -162,16 +147,16 @@ def contest(
             Listener(host, mit.PORT, mit.NameChainWire),
             Listener(host, mit.SCORES_PORT, mit.NameChainScoresWire),
         ]
-    title = title_of(data.resolve().name) if data is not None else "Contest"
-    given = "" if headless else read_token(token_file)
-    token = "" if headless else given or lasting_token(host, data)
-    page = Page(
-        "contest", "contest", "pool", title, host, token, control=True, json=json, is_open=True
-    )
-    # A log must not have a token that lets other machines in.
-    page = page._replace(link_has_token=not given and is_loopback(host))
-    watching = LecturerPage(core, None if headless else dashboard, page, log, full_names=full_names)
-    return Service(core, log, *jobs, watching=watching, listeners=listeners, journal=journal).run()
+    return Service(
+        core,
+        log,
+        *jobs,
+        watching=watching,
+        statistics=core.statistics,
+        page=None if watching.headless else lecturer.page(host, data),
+        listeners=listeners,
+        journal=journal,
+    ).run()
 
 
 def _parse_max_points(text: str) -> tuple[int, ...]:

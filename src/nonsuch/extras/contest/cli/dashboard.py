@@ -7,17 +7,23 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from collections.abc import Sequence
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Annotated
 
 from nonsuch.cli.access import read_token
 from nonsuch.cli.dashboards import new_token
 from nonsuch.cli.input_lines import read_texts
+from nonsuch.cli.join_instructions import typed_elsewhere
 from nonsuch.cli.logs import Logger
-from nonsuch.cli.node_dashboard import POLL_SECONDS, NodeDashboard, Page
+from nonsuch.cli.node_dashboard import POLL_SECONDS, Page
+from nonsuch.cli.node_options import HeadlessOptions
+from nonsuch.cli.options import flag, refuse_useless
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.errors import LocalError
+from nonsuch.extras.contest.cli.marks_tables import title_of
 from nonsuch.extras.contest.contest import Contest
 from nonsuch.extras.contest.web.actions import Directing, Direction
 from nonsuch.extras.contest.web.lecturer_controls import BUTTONS, control_of, reports_of
@@ -28,7 +34,7 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.node import LOCAL, Received
 from nonsuch.support.system.durable_files import write_private
-from nonsuch.support.text.addresses import HostPort, own_host
+from nonsuch.support.text.addresses import HostPort, is_loopback, own_host
 from nonsuch.web.rows import About
 
 if TYPE_CHECKING:
@@ -55,43 +61,61 @@ def lasting_token(host: str, folder: Path | None) -> str:
     return token
 
 
-class LecturerPage(NodeDashboard):
-    """The dashboard of a contest, and the node that it directs.
+@dataclass
+class LecturerOptions(HeadlessOptions):
+    """The options for watching a contest."""
 
-    With `full_names`, readers without the token see all that the lecturer sees.
-    """
+    headless: Annotated[bool, flag("Typed commands instead of a dashboard", "--headless")] = False
+    full_names: Annotated[
+        bool, flag("Full names, absences and mistakes for all readers", "--full-names")
+    ] = False
 
-    def __init__(
-        self, core: Contest, dashboard: str | None, page: Page, log: Logger, *, full_names: bool
-    ) -> None:
-        self._core = core
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if self.headless:
+            refuse_useless(self.context, {"full_names": "--headless has no dashboard"})
+
+
+class Lecturer:
+    """Directs a contest, from its page or from standard input."""
+
+    def __init__(self, core: Contest, watching: LecturerOptions, log: Logger) -> None:
+        self._core, self._watching, self._log = core, watching, log
         self._node: Node | None = None
-        self._is_headless = dashboard is None
-        super().__init__(
-            dashboard,
-            page if full_names else page._replace(public=partial(public_facts, core.people)),
-            log,
+
+    def page(self, host: str, folder: Path | None) -> Page:
+        """The dashboard. With --full-names, readers without the token see all of it."""
+        core, watching = self._core, self._watching
+        return Page(
+            "contest",
+            "contest",
+            "pool",
+            "Contest" if folder is None else title_of(folder.resolve().name),
+            watching.token or lasting_token(host, folder),
+            control=True,
+            is_open=True,
+            # A log must not have a token that lets other machines in.
+            link_has_token=not watching.token and is_loopback(host),
+            is_optional=not watching.dashboard,
             look=partial(reports_of, core),
+            public=None if watching.full_names else partial(public_facts, core.people),
             fleet=lambda about, _: _LecturerButtons(about, self),
             mining=self._new_browser_mining,
-            is_optional=not dashboard,
+            join=_command_for_joining,
         )
 
     async def serve(self, node: Node) -> None:
-        """Serve the dashboard until the node stops, or read what the lecturer types."""
+        """The job beside the contest. Without a page, it reads what the lecturer types."""
         self._node = node
-        if not self._is_headless:
-            await super().serve(node)
-        elif has_parent():
-            await asyncio.gather(self._read_typed_commands(), self._emit_reports_forever())
-        else:
-            await self._read_typed_commands()
+        if self._watching.headless:
+            reports = [self._emit_reports_forever()] if has_parent() else []
+            await asyncio.gather(self._read_typed_commands(), *reports)
 
     async def _emit_reports_forever(self) -> None:
         """Log the table again and again, for the dashboard of `nonsuch up`."""
         while True:
             for fact in reports_of(self._core, asyncio.get_running_loop().time()):
-                self.log(fact)
+                self._log(fact)
             await asyncio.sleep(POLL_SECONDS)
 
     async def _read_typed_commands(self) -> None:
@@ -111,11 +135,6 @@ class LecturerPage(NodeDashboard):
         except LocalError as error:
             return str(error)
 
-    def _command_for_joining(self, node: Node) -> str:
-        """On a machine alone, a person can still practise."""
-        host, port = node.addresses[0]
-        return super()._command_for_joining(node) or f"nc {own_host(host)} {port}"
-
     def _new_browser_mining(self, contest: HostPort) -> Mining:
         from nonsuch.extras.contest.web.browser_miners import (
             ContestMining,  # It imports a web server.
@@ -132,13 +151,19 @@ class LecturerPage(NodeDashboard):
         return sentence
 
 
+def _command_for_joining(addresses: Sequence[tuple[str, int]]) -> str:
+    """On a machine alone, a person can still practise."""
+    host, port = addresses[0]
+    return typed_elsewhere(addresses) or f"nc {own_host(host)} {port}"
+
+
 class _LecturerButtons(Directing):
     """Does what the buttons of the page say."""
 
-    def __init__(self, about: About, dashboard: LecturerPage) -> None:
+    def __init__(self, about: About, lecturer: Lecturer) -> None:
         super().__init__(about)
-        self._dashboard = dashboard
+        self._lecturer = lecturer
 
     async def direct(self, direction: Direction, word: str) -> str:
         """Direct the contest."""
-        return self._dashboard.direct(direction, word)
+        return self._lecturer.direct(direction, word)

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from nonsuch.cli.logs import Logger
-from nonsuch.cli.serving import Service, display_job, new_rng
-from nonsuch.cli.terminal import live_line
+from nonsuch.cli.serving import Service, new_rng
 from nonsuch.extras.contest.player import ContestPlayer
 from nonsuch.extras.contest.records import MINER
 from nonsuch.extras.contest.wire import PlayerWire
@@ -24,7 +23,5 @@ def play_contest(address: HostPort, name: str, log: Logger, engine: Engine) -> i
             return f"waiting for the contest at {address}"
         return f"{now.name}: {format_count(now.answers)} counted · {now.bits} zero bits needed"
 
-    service = Service(
-        core, log, display_job(line, live_line), dial=Address(*address, PlayerWire), engine=engine
-    )
+    service = Service(core, log, line=line, dial=Address(*address, PlayerWire), engine=engine)
     return service.run(refused=f"the contest at {address} refused this miner (see --name)")

@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Annotated
 
 from nonsuch import LocalError
-from nonsuch.cli import options
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import as_local_error
+from nonsuch.extras.class_lists.cli import ColumnOptions
 from nonsuch.extras.class_lists.columns import Chosen
 from nonsuch.extras.contest.cli.lists.people import Listed, read_people
 from nonsuch.extras.contest.student_matching import Person
@@ -97,9 +97,8 @@ def facts_of(path: Path, chosen: Chosen, listed: Listed) -> Iterator[Fact]:
 
 def students(
     file: Annotated[Path, argument("FILE", "List of students (.csv or .xlsx)")],
-    name_column: options.NameColumns = None,
-    id_column: options.IdColumn = None,
-    mail_column: options.MailColumn = None,
+    *,
+    columns: ColumnOptions,
     slips: Annotated[
         Path | None, option("PATH", "Page with the codes to print (.html)", usual="none")
     ] = None,
@@ -123,7 +122,7 @@ def students(
         if address is None
         else parse_address(address, "--address", service_detection.CONTEST.port)
     )
-    chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
+    chosen = columns.chosen()
     listed = read_people(file, chosen, writes=slips is not None)
     for line in _import_report_lines(listed):
         output.print(printable(line))

@@ -21,7 +21,7 @@ from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.options import argument, option, refuse_useless
 from nonsuch.cli.terminal import output, print_result, printable
 from nonsuch.errors import as_local_error
-from nonsuch.extras.class_lists.columns import Chosen
+from nonsuch.extras.class_lists.cli import ColumnOptions
 from nonsuch.extras.homework.cli.submissions import check_class
 from nonsuch.extras.homework.grader_reports import gradescope_of, junit_of
 from nonsuch.extras.homework.html_report import page_of
@@ -101,9 +101,8 @@ def check(
     students: Annotated[
         Path | None, option("PATH", "List of students (.csv or .xlsx)", usual="the submissions")
     ] = None,
-    name_column: options.NameColumns = None,
-    id_column: options.IdColumn = None,
-    mail_column: options.MailColumn = None,
+    *,
+    columns: ColumnOptions,
     jobs: Annotated[
         int | None, option("N", "Submissions at a time", usual="one per processor", least=1)
     ] = None,
@@ -162,7 +161,7 @@ def check(
         return 0
     _validate_program(command[0], is_class=submissions is not None)
     if submissions is not None:
-        chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
+        chosen = columns.chosen()
         verdict, stopped_by = check_class(
             order,
             submissions,
@@ -199,7 +198,7 @@ def check(
 def _useless_options(
     submissions: Path | None, students: Path | None, out: Path | None
 ) -> dict[str, str]:
-    columns = () if students else ("name_column", "id_column", "mail_column")
+    columns = () if students else ColumnOptions.names()
     useless = dict.fromkeys(columns, "it needs a list; add --students")
     if not (students and out):
         useless["assignment"] = "a gradebook needs --students and --out"

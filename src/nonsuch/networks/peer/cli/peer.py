@@ -14,13 +14,14 @@ import msgspec
 
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options, serving
-from nonsuch.cli.access import check_strangers, parse_address
+from nonsuch.cli.access import parse_address
 from nonsuch.cli.daily_cost import ChainSize, report_daily_cost
 from nonsuch.cli.input_lines import read_texts
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
-from nonsuch.cli.logs import Logger, add_nonce_text, fact_logger
-from nonsuch.cli.node_dashboard import ChainView, NodeDashboard, Page, dashboard_token
+from nonsuch.cli.logs import Logger, add_nonce_text
+from nonsuch.cli.node_dashboard import ChainView, Page
+from nonsuch.cli.node_options import ListenerSearchOptions, ListenOptions, TokenDashboardOptions
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import errors, output, printable, printable_json
 from nonsuch.errors import check_text
@@ -105,7 +106,8 @@ def peer(
     config: Annotated[
         Path | None, argument("CONFIG", "File with its neighbours, or a list: [ID@][HOST:]PORT,…")
     ] = None,
-    host: options.Host = "127.0.0.1",
+    *,
+    listening: Annotated[ListenOptions, "peers and clients"],
     network: str = SETTINGS.network,
     target: Annotated[str | None, options.text_option(PeerSettings, "target")] = None,
     journal: Annotated[
@@ -115,15 +117,9 @@ def peer(
     discover: bool = SETTINGS.discover,
     dialect: Dialect = OURS,
     heartbeat_seconds: float = SETTINGS.heartbeat_seconds,
-    insecure: Annotated[bool, options.insecure("peers and clients")] = False,
-    threads: Annotated[
-        int | None, options.threads(usual="one per processor; 1 with --coins")
-    ] = None,
-    dashboard: options.Dashboard = None,
+    searching: Annotated[ListenerSearchOptions, "one per processor; 1 with --coins"],
+    watching: Annotated[TokenDashboardOptions, "every transaction and connection"],
     control: options.Control = False,
-    token_file: options.DashboardTokenFile = None,
-    verbose: Annotated[bool, options.verbose("every transaction and connection")] = False,
-    json: options.JsonLines = False,
     coins: Annotated[
         bool, options.flag("Signed payments and rewards, for all peers", "--coins")
     ] = False,
@@ -135,7 +131,6 @@ def peer(
         list[str] | None,
         option("NAME=ADDRESS", "Wallet for the dashboard and logs; can be repeated"),
     ] = None,
-    pool: options.SearchPool = None,
     retarget: str = SETTINGS.retarget,
     reward: int = SETTINGS.reward,
 ) -> int:
@@ -156,9 +151,7 @@ def peer(
 
     Example: nonsuch peer B 6001 127.0.0.1:6000
     """
-    token = dashboard_token(dashboard, token_file, control=control)
     check_text(name, "ID")
-    check_strangers(host, "peers", insecure=insecure)
     protocol = _Protocol(dialect)
     for flag, is_set in {"--control": control, "--discover": discover, "--coins": coins}.items():
         if is_set and not protocol.is_ours:
@@ -166,8 +159,11 @@ def peer(
     options.refuse_useless(context, USELESS_WITH_COINS if coins else USELESS_WITHOUT_COINS)
     if not mine or (coins and pay_to is None):
         why = "add --pay-to" if mine else "--no-mine searches nothing; remove one of the two"
-        options.refuse_useless(context, {"pool": why})
-    search_pool = serving.chosen_pool(context, pool, "threads")
+        # A fleet may give --threads to all its peers.
+        useless = (name for name in searching.names() if name != "threads")
+        options.refuse_useless(context, dict.fromkeys(useless, why))
+    elif coins:
+        searching.prefer_one_thread()
     miner = "" if pay_to is None else address_of(read_key(pay_to))
     neighbours = [] if config is None else read_neighbours(config)
     settings = PeerSettings(
@@ -178,7 +174,7 @@ def peer(
         target=chosen_target(target) or PEER_TARGET,
         mines=mine,
         discover=discover,
-        own_hosts=(host, *(own.address for own in own_addresses())),
+        own_hosts=(listening.host, *(own.address for own in own_addresses())),
         heartbeat_seconds=heartbeat_seconds,
         coins=coins,
         block_seconds=block_seconds,
@@ -187,20 +183,23 @@ def peer(
         pay_to=miner,
         watched=_watched_wallets(watch or [], miner),
     )
-    log = fact_logger(json=json, verbose=verbose or json)
+    log = watching.logger()
     core = protocol.core(settings)
     opened_journal = protocol.journal(journal, settings, name, port, log)
-    prompt = _Prompt(protocol, json=json)
-    title = f"Peer {settings.name}"
+    prompt = _Prompt(protocol, json=watching.json)
     chain_view = ChainView()
-    page = Page("peer", settings.name, "peer", title, host, token, control=control, json=json)
-    watching = NodeDashboard(
-        dashboard,
-        page._replace(token=random_token(), link_has_token=True) if control and not token else page,
-        log,
+    page = Page(
+        "peer",
+        settings.name,
+        "peer",
+        f"Peer {settings.name}",
+        control=control,
         look=lambda _now: _dashboard_reports(core, chain_view),
         fleet=_SinglePeerFleet,
     )
+    if control and not watching.token:
+        page = page._replace(token=random_token(), link_has_token=True)
+    listener = Listener(listening.host, port, protocol.server_wire, write_bytes_max=WRITE_BYTES_MAX)
     jobs: list[serving.Job] = [serving.send_time, prompt.read]
     if isinstance(core, Peer):
         change = "raise --block-seconds" if settings.chain.adjusts else "lower --target"
@@ -212,12 +211,13 @@ def peer(
         log,
         *jobs,
         watching=watching,
-        listeners=[Listener(host, port, protocol.server_wire, write_bytes_max=WRITE_BYTES_MAX)],
+        statistics=core.statistics,
+        page=page,
+        listeners=[listener],
         dial=_AnyAddress(protocol.client_wire),
         journal=opened_journal,
-        threads=1 if coins and threads is None else threads,
+        searching=searching,
         local=prompt.print_answer,
-        pool=search_pool,
     ).run()
 
 

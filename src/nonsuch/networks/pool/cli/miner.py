@@ -6,14 +6,15 @@ from collections import deque
 from contextlib import ExitStack
 from functools import partial
 from types import FunctionType
-from typing import Annotated
+from typing import Annotated, ClassVar
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from nonsuch import KernelUnavailable, registry
 from nonsuch.cli import options, serving
-from nonsuch.cli.access import Access
-from nonsuch.cli.logs import Logger, fact_logger
+from nonsuch.cli.logs import Logger
+from nonsuch.cli.node_options import EngineOptions, WatchOptions
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.serving import Service
 from nonsuch.cli.terminal import live_line, note
@@ -31,6 +32,7 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols import service_detection
+from nonsuch.reporting import Counter, Gauge
 from nonsuch.search.backends import usual_rate
 from nonsuch.search.engines.factory import GPU, THREADS
 from nonsuch.search.machine import mebibytes_possible, thread_memory_limited
@@ -45,9 +47,8 @@ LIMITS = options.options_of(HashLimits())
 
 def miner(
     pool: OptionalPool = None,
-    threads: options.SlotThreads = None,
-    engine: options.Engine = None,
-    device: options.Device = None,
+    *,
+    searching: EngineOptions,
     nice: Annotated[bool, flag("Low priority, so that other programs stay fast", "--nice")] = False,
     idle_exit: Annotated[
         float | None, option("S", "Seconds without work until the miner exits", least=1)
@@ -55,16 +56,11 @@ def miner(
     name: Annotated[
         str | None, option("NAME", "Name of this miner at the pool", usual="name of this machine")
     ] = None,
-    token_file: options.TokenFile = None,
-    key: options.Key = None,
-    tls: options.Tls = False,
-    tls_ca: options.TlsAuthority = None,
+    calling: options.CallOptions,
     liteminer: LiteMiner = False,
     hash_memory: int = LIMITS.mebibytes_max,
     hash_seconds: float = LIMITS.seconds_max,
-    insecure: options.InsecureEngine = False,
-    verbose: Annotated[bool, options.verbose("every shard and audit")] = False,
-    json: options.JsonLines = False,
+    watching: Annotated[WatchOptions, "every shard and audit"],
 ) -> int:
     """The miner searches what the pool gives it, until Ctrl-C.
 
@@ -75,30 +71,34 @@ def miner(
     Example: nonsuch miner 192.0.2.7 --threads 4
     """
     end_with_parent()  # Already now: an engine may take long to open, or hang.
-    pool = default_pool() if pool is None else pool
-    access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
+    access = calling.access(default_pool() if pool is None else pool)
     hello = Hello("miner", token=access.token, name=_miner_name(name), person=own_user_secret())
     limits = HashLimits(mebibytes_possible(hash_memory), hash_seconds)
-    log = fact_logger(json=json, verbose=verbose)
+    log = watching.logger(json_has_all=False)
     wire = LiteMinerMinerWire if liteminer else lambda: PoolWire(accepts_puzzles=True)
     with thread_memory_limited(limits.mebibytes_max), ExitStack() as stack:
         if nice:
-            engine = _nice_engine(engine, device)
+            searching.engine = _nice_engine(searching.engine, searching.device)
             with as_local_error("cannot lower the priority for --nice"):
                 stack.enter_context(low_priority())
         with live_line() as update:
-            update(f"opening {engine or THREADS}")
-            opened = stack.enter_context(
-                serving.opened_engine(engine, threads, insecure=insecure, device=device)
-            )
+            update(f"opening {searching.engine or THREADS}")
+            opened = stack.enter_context(searching.opened())
             update("measuring this machine")
             hello = _hello_with_rate(hello, opened.slots())
         core = Miner(hello, serving.new_rng(), limits=limits, idle_seconds_max=idle_exit)
         display = _StatusLine(log, f"connecting to {access.place}")
         capacity = partial(send_capacity, engine=opened, emit=display)
-        line = serving.display_job(lambda now: display.line(core.silent_seconds(now)), live_line)
-        dial = access.miner_dial(wire)
-        service = Service(core, display, capacity, line, dial=dial, engine=opened)
+        service = Service(
+            core,
+            display,
+            capacity,
+            watching=watching,
+            statistics=lambda _now: display.statistics(),
+            line=lambda now: display.line(core.silent_seconds(now)),
+            dial=access.miner_dial(wire),
+            engine=opened,
+        )
         contest = registry.built_in().get("contest")
         try:
             code = service.run(refused=f"the pool at {access.shown} refused this miner")
@@ -108,8 +108,10 @@ def miner(
         else:
             _report_idle_exit(core, access.shown)
             return code
-        if idle_exit is not None:
-            raise LocalError(f"{access.place} is a contest, not a pool: leave out --idle-exit")
+        for name in ("idle_exit", "metrics"):
+            if options.is_typed(watching.context, name):
+                typed = options.flag_of(watching.context, name)
+                raise LocalError(f"{access.place} is a contest, not a pool: leave out {typed}")
         play = contest.load(contest.miner, FunctionType)
         return int(play(access.place, hello.name, log, opened))
 
@@ -156,13 +158,24 @@ def _format_slots(fact: Searching) -> str:
     return f"{format_count(fact.slots)} slots on {format_count(fact.workers)} workers · "
 
 
+class MinerStatistics(Struct, frozen=True):
+    """What a miner has done since its start."""
+
+    metrics_prefix: ClassVar = "nonsuch_miner"
+
+    connected: Annotated[bool, Gauge("Whether the miner is connected to its pool")]
+    shards: Annotated[int, Counter("Shards searched")]
+    hashes: Annotated[int, Counter("Nonces of these shards")]
+
+
 class _StatusLine:
-    """Logs facts, and says in one line what the miner does."""
+    """Logs facts, counts the miner's work, and says in one line what it does."""
 
     def __init__(self, log: Logger, beginning: str) -> None:
         self._log = log
         self._text = beginning
-        self._shards = 0
+        self._shards = self._hashes = 0
+        self._is_connected = False
         self._slots = ""
         self._latest: deque[facts.Worked] = deque(maxlen=RATE_SHARDS)
 
@@ -170,6 +183,7 @@ class _StatusLine:
         self._log(fact)
         if isinstance(fact, facts.Worked):
             self._shards += 1
+            self._hashes += fact.stop - fact.start
             self._latest.append(fact)
             nonces = sum(shard.stop - shard.start for shard in self._latest)
             seconds = sum(shard.seconds for shard in self._latest)
@@ -178,13 +192,17 @@ class _StatusLine:
         elif isinstance(fact, Searching):
             self._slots = _format_slots(fact)
         elif isinstance(fact, facts.PoolReached):
-            self._text = f"waiting for work from {fact.address}"
+            self._text, self._is_connected = f"waiting for work from {fact.address}", True
         elif isinstance(fact, facts.ConnectionLost):
-            self._text = "waiting for the pool"
+            self._text, self._is_connected = "waiting for the pool", False
         elif isinstance(fact, facts.RelayCutOff):
             self._text = "waiting until the relay reaches its upstream pool"
         elif isinstance(fact, facts.RelayReconnected):
             self._text = "waiting for work"
+
+    def statistics(self) -> MinerStatistics:
+        """The numbers for --metrics."""
+        return MinerStatistics(self._is_connected, self._shards, self._hashes)
 
     def line(self, silent_seconds: float) -> str:
         """The line to show if the pool has not answered for this long; 0.0 if it answers."""

@@ -9,7 +9,6 @@ import hashlib
 import socket
 import ssl
 from collections.abc import Callable, Mapping
-from contextlib import nullcontext
 from pathlib import Path
 from typing import Annotated
 
@@ -19,8 +18,14 @@ from nonsuch import LocalError
 from nonsuch.chain.facts import PoolSearching, WaitingForPool
 from nonsuch.cli import access, options, serving
 from nonsuch.cli.join_instructions import WITH_TOKEN, WITHOUT_TOKEN, JoinMethod, joinable
-from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.node_dashboard import NodeDashboard, Page, check_dashboard
+from nonsuch.cli.logs import Logger
+from nonsuch.cli.node_dashboard import Page
+from nonsuch.cli.node_options import (
+    DashboardOptions,
+    ListenerSearchOptions,
+    ListenOptions,
+    TokenListenOptions,
+)
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.serving import Job, Service
 from nonsuch.cli.terminal import output, printable
@@ -35,7 +40,6 @@ from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.networks.race.wire import KeeperWire, TextWire
 from nonsuch.protocols import service_detection
-from nonsuch.search.engines.factory import THREADS
 from nonsuch.support.text.addresses import HostPort
 from nonsuch.support.text.formatting import plural
 
@@ -52,7 +56,7 @@ JournalName = Annotated[
     str | None, options.journal("unfinished races", "one for each node and ledger")
 ]
 Finish = Annotated[bool, flag("Full searches of losing nodes, to compare times", "--finish")]
-Insecure = Annotated[bool, options.insecure("clients")]
+Clients = Annotated[ListenOptions, "clients"]
 
 _KEEPER = JoinMethod(
     "nodes",
@@ -73,7 +77,6 @@ CLIENTS = JoinMethod(
 
 @joinable(CLIENTS)
 def node(
-    context: options.Context,
     name: Annotated[str, argument("NAME", "Name of this node in the ledger")],
     port: Annotated[int, options.port_argument("Port for clients")],
     ledger: LedgerName = "ledger.json",
@@ -86,20 +89,14 @@ def node(
     ] = False,
     difficulty: int = SETTINGS.difficulty,
     finish: Finish = False,
-    threads: options.NodeThreads = 1,
-    host: options.Host = "127.0.0.1",
-    insecure: Insecure = False,
+    *,
+    searching: Annotated[ListenerSearchOptions, "1"],
+    listening: Clients,
     journal: JournalName = None,
-    token_file: options.TokenFile = None,
-    key: options.Key = None,
-    tls: options.Tls = False,
-    tls_ca: options.TlsAuthority = None,
+    calling: options.CallOptions,
     tls_cert: options.TlsCertificate = None,
     tls_key: options.TlsKey = None,
-    dashboard: options.Dashboard = None,
-    metrics: options.Metrics = None,
-    json: options.JsonLines = False,
-    pool: options.SearchPool = None,
+    watching: Annotated[DashboardOptions, "all other events, on standard error"],
 ) -> int:
     """The node accepts transactions at PORT, and searches for a nonce for each.
 
@@ -109,9 +106,7 @@ def node(
 
     Example: nonsuch race node Node1 5000
     """
-    check_dashboard(dashboard)
-    search_pool = serving.chosen_pool(context, pool, "threads")
-    access.check_strangers(host, "clients", insecure=insecure)
+    key, tls, tls_ca = calling.key, calling.tls, calling.tls_ca
     if keeper is not None and keep is not None:
         raise LocalError(
             "a node cannot share a ledger that it gets from a ledger server: use --keeper or --keep"
@@ -125,7 +120,7 @@ def node(
     if keeper is not None:
         keeper, in_address = access.without_key(keeper)
         key = key or in_address
-    token = access.chosen_token(key, token_file)
+    token = access.chosen_token(key, calling.token_file)
     secure = access.client_tls(tls=tls, authority=tls_ca)
     keep_at = None if keep is None else access.parse_address(keep, "--keep", KEEPER_PORT)
     if keep_at is not None:
@@ -149,50 +144,45 @@ def node(
     identity = f"{name}\n{ledger_id}".encode("utf-8", "surrogateescape")
     digest = hashlib.sha256(identity).hexdigest()[:DIGEST_DIGITS]
     node_journal = serving.open_journal(journal, records, "race node", "race", name, digest)
-    log = fact_logger(json=True) if json else _line_logger(name)
+    log = watching.logger(json_has_all=False) if watching.json else _line_logger(name, watching)
     core = RaceNode(settings, serving.new_rng(), serving.origin_seconds())
-    page = Page("race", name, "race", f"Race node {name}", host, token, json=json)
     emit = _delay_start_fact(log, lambda: keeper is not None or bool(core.races.history.joined))
-    watching = NodeDashboard(dashboard, page, emit)
-    jobs: list[Job] = [serving.send_time, serving.serve_metrics(metrics, core.statistics, log)]
+    jobs: list[Job] = [serving.send_time]
     local = None
     if keeper is None:
-        owner = LedgerOwner(ledger, watching.log)
+        owner = LedgerOwner(ledger, lambda fact: service.observe(fact))
         jobs.append(owner.serve)
         local = owner.enqueue
     if keep_at is not None:
         keeper_settings = KeeperSettings(name=name, difficulty=difficulty, token=token)
         listener = _keeper_listener(keep_at, access.server_tls(tls_cert, tls_key))
         jobs.append(_keeper_service(Keeper(keeper_settings), ledger, listener, log).run_beside)
-    with nullcontext() if search_pool else serving.opened_engine(THREADS, threads) as engine:
-        return Service(
-            core,
-            emit,
-            *jobs,
-            watching=watching,
-            started=lambda running: emit(NodeStarted(name, running.addresses[0][1])),
-            listeners=[Listener(host, port, TextWire)],
-            dial=dial,
-            journal=node_journal,
-            engine=engine,
-            local=local,
-            pool=search_pool,
-        ).run(refused=f"the ledger server at {keeper} refused this node")
+    searching.prefer_one_thread()
+    service: Service = Service(
+        core,
+        emit,
+        *jobs,
+        watching=watching,
+        statistics=core.statistics,
+        page=Page("race", name, "race", f"Race node {name}", token),
+        started=lambda running: emit(NodeStarted(name, running.addresses[0][1])),
+        listeners=[Listener(listening.host, port, TextWire)],
+        dial=dial,
+        journal=node_journal,
+        searching=searching,
+        local=local,
+    )
+    return service.run(refused=f"the ledger server at {keeper} refused this node")
 
 
 @joinable(_KEEPER)
 def keeper(
     ledger: LedgerName = "ledger.json",
-    host: options.Host = "127.0.0.1",
+    *,
+    listening: Annotated[TokenListenOptions, "from other machines"],
     port: Annotated[int, options.port("Port for nodes")] = KEEPER_PORT,
     difficulty: int = SETTINGS.difficulty,
-    token_file: options.OwnTokenFile = None,
-    tls_cert: options.TlsCertificate = None,
-    tls_key: options.TlsKey = None,
-    insecure: options.Insecure = False,
-    dashboard: options.Dashboard = None,
-    metrics: options.Metrics = None,
-    json: options.JsonLines = False,
+    watching: Annotated[DashboardOptions, "every entry of the ledger"],
 ) -> int:
     """Nodes on other machines reach the ledger with --keeper HOST:PORT.
 
@@ -200,17 +190,13 @@ def keeper(
 
     Example: nonsuch race keeper --host 0.0.0.0 --token-file token.txt
     """
-    check_dashboard(dashboard)
-    settings = KeeperSettings(difficulty=difficulty, token=access.read_token(token_file))
-    log = fact_logger(json=json)
-    access.check_exposure(host, settings.token, insecure=insecure)
-    listener = _keeper_listener(HostPort(host, port), access.server_tls(tls_cert, tls_key))
-    core = Keeper(settings)
+    settings = KeeperSettings(difficulty=difficulty, token=listening.token())
+    tls = access.server_tls(listening.tls_cert, listening.tls_key)
+    listener = _keeper_listener(HostPort(listening.host, port), tls)
     title = f"Ledger server on {socket.gethostname()}"
-    page = Page("race", settings.name, "keeper", title, host, settings.token, json=json)
-    watching = NodeDashboard(dashboard, page, log)
-    metered = serving.serve_metrics(metrics, lambda _now: core.statistics(), log)
-    return _keeper_service(core, ledger, listener, log, metered, watching=watching).run()
+    page = Page("race", settings.name, "keeper", title, settings.token)
+    log = watching.logger(json_has_all=False)
+    return _keeper_service(Keeper(settings), ledger, listener, log, watching, page).run()
 
 
 def _absolute_ledger_name(ledger: str) -> str:
@@ -227,12 +213,22 @@ def _keeper_service(
     ledger: str,
     listener: Listener,
     log: Logger,
-    *jobs: Job,
-    watching: NodeDashboard | None = None,
+    watching: DashboardOptions | None = None,
+    page: Page | None = None,
 ) -> Service:
-    owner = LedgerOwner(ledger, log if watching is None else watching.log, notifies_core=True)
-    jobs = (serving.send_time, owner.serve, *jobs)
-    return Service(core, log, *jobs, watching=watching, listeners=[listener], local=owner.enqueue)
+    owner = LedgerOwner(ledger, lambda fact: service.observe(fact), notifies_core=True)
+    service: Service = Service(
+        core,
+        log,
+        serving.send_time,
+        owner.serve,
+        watching=watching,
+        statistics=lambda _now: core.statistics(),
+        page=page,
+        listeners=[listener],
+        local=owner.enqueue,
+    )
+    return service
 
 
 class NodeStarted(msgspec.Struct, frozen=True):
@@ -285,10 +281,14 @@ _LINES: Mapping[type, str] = {
 """What a node prints about a fact, in the words of the exercise. `{text}` is its field `text`."""
 
 
-def _line_logger(node: str) -> Logger:
+def _line_logger(node: str, watching: DashboardOptions) -> Logger:
+    log_other = watching.logger()
+
     def print_fact(fact: object) -> None:
         if text := _format_fact(node, fact):
             output.print(printable(text))
+        elif watching.verbose:
+            log_other(fact)
 
     return print_fact
 

@@ -10,7 +10,6 @@ import msgspec
 
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_BAD_INPUT, options
-from nonsuch.cli.access import check_strangers
 from nonsuch.cli.join_instructions import joinable, print_invitation
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import output, print_json, printable
@@ -19,8 +18,8 @@ from nonsuch.live.run import run_until_signal
 from nonsuch.networks.race.cli.node import (
     CLIENTS,
     SETTINGS,
+    Clients,
     Finish,
-    Insecure,
     JournalName,
     LedgerName,
 )
@@ -48,8 +47,8 @@ def race(
     difficulty: int = SETTINGS.difficulty,
     finish: Finish = False,
     threads: options.NodeThreads = 1,
-    host: options.Host = "127.0.0.1",
-    insecure: Insecure = False,
+    *,
+    listening: Clients,
     json: options.JsonLines = False,
     journal: JournalName = None,
 ) -> int:
@@ -62,10 +61,10 @@ def race(
     Example: nonsuch race --ledger ledger.json
     """
     RaceSettings(difficulty=difficulty)
-    check_strangers(host, "clients", insecure=insecure)
+    host = listening.host
     shared = ["--ledger", ledger, "--difficulty", str(difficulty), "--threads", str(threads)]
     shared += ["--host", host, *(["--finish"] if finish else []), *(["--json"] if json else [])]
-    shared += ["--insecure"] if insecure else []
+    shared += ["--insecure"] if listening.insecure else []
     children = [
         _node_process(f"Node{index + 1}", port + index, journal, shared) for index in range(nodes)
     ]
