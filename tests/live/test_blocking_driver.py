@@ -126,7 +126,7 @@ def test_the_error_says_why_no_connection_was_made(monkeypatch):
         port = held.getsockname()[1]
         assert failure_at(port, 3).startswith(
             f"cannot use the peer at {HOST}:{port}: cannot reach {HOST}:{port}: connection refused;"
-            " check that the node runs"
+            " check that the peer runs"
         )
 
 

@@ -202,7 +202,7 @@ async def test_a_machine_that_does_not_answer_may_have_a_firewall(
     monkeypatch.setattr(service_calls, "DIAL_SECONDS", 0.1)
     async with deaf_address() as (host, port):
         why = await failed(port)
-    assert why.startswith(f"no answer from {host}:{port}: check that the node runs")
+    assert why.startswith(f"no answer from {host}:{port}: check that the pool runs")
     assert why.endswith(f"no firewall there blocks port {port}")
 
 
@@ -210,7 +210,7 @@ async def test_a_machine_that_refuses_has_no_node_or_one_for_itself() -> None:
     with sockets.held_port(HOST) as closed:
         port = int(closed.getsockname()[1])
         why = await failed(port)
-    assert why == f"cannot reach {HOST}:{port}: connection refused; check that the node runs"
+    assert why == f"cannot reach {HOST}:{port}: connection refused; check that the pool runs"
 
 
 def test_a_race_node_names_its_ledger_server_and_not_itself() -> None:

@@ -275,8 +275,7 @@ def describe_unreachable(error: BaseException, address: Address) -> str:
 def _connect_advice(error: BaseException, address: Address) -> str:
     """What to check after an error of the system; empty if nothing is known."""
     no_firewall = f"that no firewall there blocks port {address.port}"
-    # A race node logs this too, and there "the node" would mean the caller.
-    server = "the ledger server" if address.service == service_detection.KEEPER else "the node"
+    server = "the node" if address.service is None else address.service.the_name
     match error:
         case TimeoutError():
             return f"check that {server} runs, and {no_firewall}"
