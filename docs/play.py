@@ -3,8 +3,9 @@
     python docs/play.py FOLDER
 
 `dev.py docs` does that for the website's `play/`. The folder gets the pages of the package, and
-Pyodide, msgspec and the package's modules, compiled and packed. The first build downloads Pyodide
-with deno and msgspec with pip, into the environment's folder; later ones need no network.
+Pyodide, msgspec, webencodings and the package's modules, compiled and packed. The first build
+downloads Pyodide with deno and msgspec with pip, into the environment's folder; later ones need no
+network.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ import sysconfig
 import tempfile
 import zipfile
 from collections.abc import Iterator, Mapping
+from importlib.metadata import distribution
 from pathlib import Path
 from typing import get_args
 
@@ -43,6 +45,9 @@ COMPILED = (LIBRARY, "packages")
 
 PACKAGE = Path(nonsuch.__file__).parent
 SHELL = PACKAGE / "extras" / "play" / "page"
+ENCODINGS = distribution("webencodings")
+"""A race node needs it to read a transaction. It is pure Python, so the installed one serves."""
+
 DOWNLOADS = Path(sys.prefix) / f"pyodide-{PYODIDE}-msgspec-{MSGSPEC}"
 
 STRATEGY_NAMES = {
@@ -64,7 +69,7 @@ NOTICE = f"""The files in this folder are compiled and packed copies of:
 Pyodide {PYODIDE}: Mozilla Public License 2.0, https://mozilla.org/MPL/2.0/
     Its source is at https://github.com/pyodide/pyodide/tree/{PYODIDE}
 Python {PYTHON}, which is part of it: PSF License, https://docs.python.org/3/license.html
-msgspec {MSGSPEC}: its licence follows.
+msgspec {MSGSPEC} and webencodings {ENCODINGS.version}: their licences follow.
 Nonsuch {nonsuch.__version__}: MIT License.
 
 """
@@ -166,6 +171,7 @@ def _shipped() -> Iterator[tuple[str, Path]]:
         path = file.relative_to(PACKAGE.parent).as_posix()
         if is_shipped(path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")):
             yield path, file
+    yield from ((str(file), file.locate()) for file in ENCODINGS.files if file.suffix == ".py")
 
 
 def _write_python(folder: Path, fetched: Path) -> dict[str, dict[str, object]]:
@@ -183,6 +189,7 @@ def _write_python(folder: Path, fetched: Path) -> dict[str, dict[str, object]]:
         described[key] = {"name": name, "bytes": len(packed)}
     with zipfile.ZipFile(fetched / WHEEL) as wheel:
         licence = wheel.read(next(each for each in wheel.namelist() if "LICENSE" in each))
+    licence += b"\n" + ENCODINGS.read_text("licenses/LICENSE").encode()
     (folder / "python" / "NOTICE.txt").write_bytes(NOTICE.encode() + licence)
     return described
 

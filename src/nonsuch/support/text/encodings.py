@@ -37,7 +37,7 @@ def declared_encoding(beginning: bytes) -> str:
 
     The codec of this name drops the mark, whether it decodes the whole or piece by piece.
     """
-    import webencodings  # A browser's tab does not have it.
+    import webencodings  # Most commands read no file.
 
     return _CODECS.get(webencodings.decode(beginning[:3], "ascii")[1].name, "utf-8")
 
