@@ -64,9 +64,7 @@ def test_a_repeated_payment_is_accepted_again_and_paid_once():
     for blocks in (FUNDED, chain.grow(2)):
         desk.takes(blocks)
         desk.restart()
-        assert desk.ask(messages.SubmitPayment(TO_BOB)) == messages.Verdict(
-            True, "it was accepted before"
-        )
+        assert desk.ask(messages.SubmitPayment(TO_BOB)) == messages.Verdict(True)
     assert desk.status(TO_BOB) == messages.PaymentStatus("confirmed", TO_BOB, chain.tip.id, 2, 3)
     assert desk.states(TO_CAROL, chain.tip.transactions[0]) == ["unknown", "unknown"]
     assert (desk.balances(BOB), len(desk.disk.read())) == ([30], 4)

@@ -384,7 +384,7 @@ def test_the_same_words_twice_are_two_transactions_unless_the_client_says_when()
     answers = [sent(desk.hears(LOCAL, again), LOCAL) for _ in range(2)]
     assert answers == [
         [messages.Verdict(True)],
-        [messages.Verdict(True, "it was accepted before")],
+        [messages.Verdict(True)],
     ]
     assert desk.statistics().waiting == 4
 

@@ -108,7 +108,7 @@ class ClientRequests:
         except TransactionHeld:
             return messages.Verdict(True)
         except (TransactionKnown, TransactionConfirmed):
-            return messages.Verdict(True, "it was accepted before")
+            pass  # A client repeats its request after a broken connection.
         except (TransactionRefused, WrongTransaction) as error:
             self._peer.counts["refused"] += 1
             self.refusal = str(error)
