@@ -108,6 +108,8 @@ def test_plain_csv_of_excel_in_western_europe_is_read(tmp_path, caplog, names):
         ("cp1254", "Ayşe Yılmaz"),
         ("cp1251", "Иван Петров"),
         ("mac_roman", "Anna Müller"),
+        ("cp850", "José Muñoz"),
+        ("cp850", "Björn Berg"),
     ],
 )
 def test_plain_csv_from_elsewhere_is_refused_with_advice(tmp_path, encoding, name):

@@ -64,6 +64,9 @@ _CELL_WITH_LINES = "\uffff"
 _DECLARATION = re.compile(r'"?sep=(.)"?[,;\t]*\n', re.IGNORECASE)
 """The first line by which some programs tell Excel the separator. Excel does not show it."""
 
+_DOS_LETTER = re.compile("[a-zA-Z]([‚„†‡‰‹¡¢£¤¥]|”[a-z])")
+"""Excel's "CSV (MS-DOS)" has accented letters at these signs of Windows-1252: `Jos‚`, `Bj”rn`."""
+
 _ICELANDIC = frozenset("ðþý")
 """Letters of Iceland. In a list read as Windows-1252 they are more often Turkish or Czech ones."""
 
@@ -203,7 +206,7 @@ def _guess_windows_1252(file: str, content: bytes) -> str | None:
     """
     text = content.decode("cp1252", "replace")
     words = [word[0] for word in islice(_ACCENTED_WORD.finditer(text), GUESSED_WORDS_MAX)]
-    if "\ufffd" in text or not all(map(_is_western_word, words)):
+    if "\ufffd" in text or _DOS_LETTER.search(text) or not all(map(_is_western_word, words)):
         return None
     example = f', with words such as "{words[0]}"' if words else ""
     advice = 'if that is wrong, save it as "CSV UTF-8"'
