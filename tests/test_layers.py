@@ -95,7 +95,7 @@ def area_of(name: str) -> str:
     match name.split(".")[1:]:
         case ["networks", _, *parts] | ["extras", "bitcoin" | "contest", *parts]:
             return PARTS.get(parts[0], "networks") if parts else "networks"
-        case ["study", part, *_] | ["extras", "homework", "cli" as part, *_] if part in PARTS:
+        case ["study", part, *_] | ["extras", _, "cli" as part, *_] if part in PARTS:
             return PARTS[part]
         case ["extras", extra, *_]:
             return EXTRA_AREAS.get(extra, extra)
