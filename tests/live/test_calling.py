@@ -181,6 +181,25 @@ async def test_a_call_that_is_given_up_leaves_no_attempt_behind() -> None:
         assert asyncio.all_tasks() == {asyncio.current_task()}
 
 
+def test_a_node_on_uvloop_can_stop_just_as_its_call_succeeds() -> None:
+    uvloop = pytest.importorskip("uvloop")
+
+    async def stop_when_connected(port: int) -> None:
+        closing: asyncio.Queue[asyncio.Task[None]] = asyncio.Queue()
+
+        def deliver(events) -> None:
+            if any(isinstance(event, Connected) for event in events):
+                closing.put_nowait(asyncio.create_task(network.close(0.0)))
+
+        network = Network(deliver, {"": Address(HOST, port, pool_wire)}, fail=pytest.fail)
+        network.dial("")
+        async with asyncio.timeout(LONG_SECONDS):
+            await (await closing.get())
+
+    with socket.create_server((HOST, 0)) as server:
+        uvloop.run(stop_when_connected(server.getsockname()[1]))
+
+
 # What a person reads if a call fails.
 
 

@@ -153,9 +153,7 @@ class Dialer:
                     raw = await confirm_plaintext(raw, address.wire())
             silence = f"cannot reach {address}: it does not finish the TLS handshake"
             async with timeout(DIAL_SECONDS):
-                await transport_of(
-                    raw, address, lambda: Connection(self._handler, address.wire(), name)
-                )
+                await _attach(raw, address, Connection(self._handler, address.wire(), name))
         except TimeoutError:
             raise _DialFailed(silence) from None
         except Unconfirmed as error:
@@ -229,6 +227,20 @@ class Dialer:
         if text not in (logged := self._warnings.setdefault(name, set())):
             logged.add(text)
             log_warning(text)
+
+
+async def _attach(raw: socket.socket, address: Address, connection: Connection) -> None:
+    """Give a socket to its connection.
+
+    If this is cancelled just after the connection was made, uvloop closes it without a report. A
+    node that stops would then wait for its end for ever.
+    """
+    try:
+        await transport_of(raw, address, lambda: connection)
+    except asyncio.CancelledError:
+        if connection.transport is not None:
+            connection.connection_lost(None)
+        raise
 
 
 def _wire_with_token(make_wire: Callable[[], Wire], token: str) -> Wire:
