@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import socket
 
+import click
 import pytest
 
 from nonsuch import LocalError
+from nonsuch.cli.node_options import WatchOptions
 from nonsuch.cli.serving import Service, serve_metrics
 from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.settings import KeeperSettings
@@ -46,6 +48,12 @@ async def test_metrics_on_a_port_in_use_are_an_error_that_says_so() -> None:
         serve = serve_metrics(place, lambda _now: None, lambda _fact: None)
         with pytest.raises(LocalError, match=f"metrics on {place}: address already in use; choose"):
             await serve(None)
+
+
+def test_a_node_without_statistics_refuses_metrics() -> None:
+    watching = WatchOptions("0", context=click.Context(click.Command("node")))
+    with pytest.raises(LocalError, match="has no metrics: leave out --metrics"):
+        Service(Keeper(KeeperSettings()), lambda _fact: None, watching=watching)
 
 
 async def test_a_job_that_fails_ends_the_node() -> None:

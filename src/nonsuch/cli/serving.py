@@ -137,7 +137,9 @@ class Service:
         self.observe = log
         """Gives a fact to the log, and to the dashboard if there is one."""
         listeners, counted = [*listeners], None
-        if watching is not None and statistics is not None:
+        if watching is not None and watching.metrics is not None:
+            if statistics is None:
+                raise LocalError("this node has no metrics: leave out --metrics")
             self._jobs.append(serve_metrics(watching.metrics, statistics, log, report))
         if page is not None:
             from nonsuch.cli.node_dashboard import open_dashboard  # Miners start sooner without it.

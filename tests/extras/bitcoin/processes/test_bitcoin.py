@@ -13,6 +13,7 @@ from tests.helpers import controls
 from tests.helpers.ports import free_port, taken
 from tests.processes.conftest import Network, Process
 from tests.processes.test_dashboards import Browser, Tables
+from tests.processes.test_node_options import metrics_with
 
 pytest.importorskip("pbk", reason="the extra `bitcoin` is not installed", exc_type=ImportError)
 
@@ -54,6 +55,15 @@ def test_the_miner_starts_again_after_its_end(network: Network) -> None:
     pool.wait_for("miner ended", status=controls.KILLED)
     pool.wait_for("miner joined", worker="built-in", miners=1)
     pool.wait_for("block won", worker="built-in")
+
+
+def test_the_pool_and_a_miner_both_count_its_shares(network: Network) -> None:
+    pool = start(network, "--headless", "--no-miner", "--metrics", "0")
+    pool.wait_for("listening")
+    options = ("--user", "alice", "--threads", "1", "--metrics", "0", "--json")
+    miner = network.start("bitcoin", "miner", network.address, *options)
+    assert metrics_with(miner, "nonsuch_bitcoin_miner_accepted_total")
+    assert metrics_with(pool, "nonsuch_bitcoin_pool_shares_total")
 
 
 def has_won(now: Tables) -> bool:
