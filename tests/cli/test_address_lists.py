@@ -3,8 +3,8 @@
 import pytest
 
 from nonsuch.cli.access import without_key
-from nonsuch.cli.dashboards import Aliases
-from nonsuch.cli.parameter_types import Parameter
+from nonsuch.cli.dashboards import PageOptions
+from nonsuch.cli.parameter_types import parameters_of
 from nonsuch.errors import LocalError
 from nonsuch.support.text.addresses import parse_url
 from tests.helpers.ports import free_ports
@@ -36,7 +36,8 @@ def test_keys_and_paths_may_have_commas():
 
 
 def test_a_dashboard_takes_a_list_of_aliases():
-    assert Parameter("alias", (list,), *Aliases.__metadata__).read(("a,b", "c")) == ["a", "b", "c"]
+    (alias,) = (each for each in parameters_of(PageOptions) if each.name == "alias")
+    assert alias.read(("a,b", "c")) == ["a", "b", "c"]
 
 
 def test_race_send_tries_each_node_of_a_list(run):

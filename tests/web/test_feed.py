@@ -12,8 +12,8 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.web import feed as module
-from nonsuch.web.feed import CLIENT_MESSAGES_MAX, Feed, FeedClient, TooManyClients
-from nonsuch.web.fleet import Asked, ProcessStarted
+from nonsuch.web.feed import CLIENT_MESSAGES_MAX, Feed, FeedClient
+from nonsuch.web.fleet import Asked, ProcessStarted, TooManyClients
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About

@@ -21,14 +21,7 @@ from msgspec import Meta
 from nonsuch import registry
 from nonsuch.errors import LocalError, UnknownJob, check_text
 from nonsuch.support.basics.word_lists import join_with_and
-from nonsuch.web.feed import TooManyClients
-from nonsuch.web.fleet import (
-    Fleet,
-    JobOver,
-    NotAdmitted,
-    UnknownNode,
-    Unsupported,
-)
+from nonsuch.web.fleet import Fleet, JobOver, NotAdmitted, TooManyClients, UnknownNode, Unsupported
 
 NAME_CHARACTERS_MAX = 128
 MESSAGE_BYTES_MAX = 65_536

@@ -22,6 +22,7 @@ from typing import Protocol
 import msgspec
 
 from nonsuch.errors import LocalError
+from nonsuch.web.fleet import TooManyClients
 from nonsuch.web.observations import Observation
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
@@ -44,10 +45,6 @@ WHOLE_SECONDS = 2.0
 """How old the time in a reset may be."""
 
 HEARTBEAT = b": beat\n\n"
-
-
-class TooManyClients(LocalError):
-    """The limit of clients is reached."""
 
 
 class _FeedMessage(msgspec.Struct, frozen=True, omit_defaults=True):

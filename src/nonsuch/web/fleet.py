@@ -31,6 +31,10 @@ class JobOver(LocalError):
     """The job has finished or was cancelled, so it cannot be changed any more."""
 
 
+class TooManyClients(LocalError):
+    """The limit of clients is reached."""
+
+
 class _NodeFact(Fact, frozen=True):
     """Base of the facts about one node."""
 

@@ -23,8 +23,8 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.node import LOCAL, Capacity, Core, Received
 from nonsuch.support.system.clock import Stopwatch
-from nonsuch.web.feed import Feed, FeedClient, TooManyClients, as_event
-from nonsuch.web.fleet import UnknownNode
+from nonsuch.web.feed import Feed, FeedClient, as_event
+from nonsuch.web.fleet import TooManyClients, UnknownNode
 from nonsuch.web.mining.engine import TabEngine
 from nonsuch.web.mining.messages import PoolState, Report, TabState, Visit
 from nonsuch.web.observations import Observation
