@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import math
 import random
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 import msgspec
 
@@ -76,6 +76,8 @@ class AnswerFailed(reporting.Fact, frozen=True):
 
 class PlayerStatistics(msgspec.Struct, frozen=True):
     """What a player has done since its start."""
+
+    metrics_prefix: ClassVar = "nonsuch_player"
 
     name: str
     """Its name in blocks; empty without a connection."""

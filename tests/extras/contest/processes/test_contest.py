@@ -13,6 +13,7 @@ import pytest
 from tests.cli.conftest import run_here
 from tests.helpers.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network
+from tests.processes.test_metrics import metrics
 
 BITS = 6
 
@@ -163,6 +164,9 @@ def test_a_miner_of_a_pool_takes_part_in_a_contest(network):
     port = str(free_port())
     contest = network.start("contest", "--port", port, "--zero-bits", "12", "--json", "--headless")
     contest.wait_for("listening")
-    miner = network.start("miner", f"127.0.0.1:{port}", "--name", "Anna", "-t", "1", "--json")
+    metrics_port = free_port()
+    options = ("--name", "Anna", "-t", "1", "--json", "--metrics", str(metrics_port))
+    miner = network.start("miner", f"127.0.0.1:{port}", *options)
     assert miner.wait_for("answer counted")["number"] == 1
     contest.wait_for("answer accepted", word="anna", task="find")
+    assert metrics(f"http://127.0.0.1:{metrics_port}/metrics")["nonsuch_player_answers_total"] >= 1

@@ -108,12 +108,10 @@ def miner(
         else:
             _report_idle_exit(core, access.shown)
             return code
-        for name in ("idle_exit", "metrics"):
-            if options.is_typed(watching.context, name):
-                typed = options.flag_of(watching.context, name)
-                raise LocalError(f"{access.place} is a contest, not a pool: leave out {typed}")
+        if idle_exit is not None:
+            raise LocalError(f"{access.place} is a contest, not a pool: leave out --idle-exit")
         play = contest.load(contest.miner, FunctionType)
-        return int(play(access.place, hello.name, log, opened))
+        return int(play(access.place, hello.name, log, opened, watching))
 
 
 def _nice_engine(engine: str | None, device: str | None) -> str:
