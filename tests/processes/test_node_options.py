@@ -109,6 +109,15 @@ def test_a_race_node_wins_on_processes(network: Network):
     assert len(psutil.Process(node.process.pid).children()) == 2
 
 
+@pytest.mark.parametrize(
+    "command", ["peer A 0", "race node A 0 --ledger {}", "coordinator --port 0"]
+)
+def test_the_advice_for_opening_a_dashboard_has_all_that_the_node_needs(network: Network, command):
+    words = [word.format(network.folder / "ledger.json") for word in command.split()]
+    node = network.start(*words, "--journal", "off", "--dashboard", "0")
+    node.wait_for_complaint("; --host 0.0.0.0 --insecure --token-file FILE lets others in")
+
+
 def test_a_verbose_race_node_logs_what_the_exercise_has_no_line_for(network: Network):
     files = ("--ledger", str(network.folder / "ledger.json"), "--journal", "off")
     node = network.start("race", "node", "A", str(network.port), *files, "--metrics", "0", "-v")
