@@ -56,8 +56,8 @@ def decode_text(content: bytes, source: str, guess: Guess | None = None) -> str:
         if guess is None or encoding != "utf-8" or (guessed := guess(content)) is None:
             raise LocalError(
                 f"{source} is not {encoding.removesuffix('-sig').upper()} text: byte {error.start}"
-                f" is 0x{error.object[error.start]:02x} (perhaps it is in Latin-1 or Windows-1252):"
-                f" {_advice_for(source)}"
+                f" is 0x{error.object[error.start]:02x} (perhaps it is in a code page such as"
+                f" Windows-1252): {_advice_for(source)}"
             ) from None
         text = guessed
     return text.replace("\r\n", "\n")

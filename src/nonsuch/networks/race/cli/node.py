@@ -96,7 +96,7 @@ def node(
     calling: options.CallOptions,
     tls_cert: options.TlsCertificate = None,
     tls_key: options.TlsKey = None,
-    watching: Annotated[DashboardOptions, "all other events, on standard error"],
+    watching: Annotated[DashboardOptions, "further events, on standard error"],
 ) -> int:
     """The node accepts transactions at PORT, and searches for a nonce for each.
 
