@@ -56,7 +56,7 @@ def build_editable(wheel_directory, config_settings=None, metadata_directory=Non
     """The smallest wheel there can be: a script's entry point and a path to the source."""
     info = "nonsuch-0.dist-info/"
     files = {
-        "nonsuch.pth": str(Path(__file__).parents[2] / "src"),
+        "nonsuch.pth": str(Path(__file__).parents[1] / "src"),
         info + "METADATA": "Metadata-Version: 2.1\\nName: nonsuch\\nVersion: 0\\n",
         info + "WHEEL": "Wheel-Version: 1.0\\nRoot-Is-Purelib: true\\nTag: py3-none-any\\n",
         info + "entry_points.txt": "[console_scripts]\\nnonsuch = nonsuch:main\\n",

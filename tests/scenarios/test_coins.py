@@ -159,7 +159,14 @@ BUGS = [
     (Health, "sentence", "or self._without_blocks()", "", "that no block comes", 15),
     (Health, "_without_blocks", "is waiting for its pool", "finds it too hard", "'too hard'", 15),
     (Health, "settle", 'in (before, "")', '== before != ""', "wrongly says", 1),
-    (ClientRequests, "_verdict_on", 'True, "it was', 'False, "it was', "has another result", 0),
+    (
+        ClientRequests,
+        "_verdict_on",
+        "pass  #",
+        "return messages.Verdict(False) #",
+        "has another result",
+        0,
+    ),
     (CoinRule, "check_body", "rule.check_body(block)", "pass", "key of small order", 11),
 ]
 

@@ -314,7 +314,7 @@ async def test_each_report_has_the_cause_that_comes_before_a_long_stack_trace(ca
 
 
 def test_no_points_depend_on_a_step_that_goes_beyond_the_task():
-    names = [name for network in registry.built_in().values() for name in network.roles]
+    names = [name for network in registry.own_declarations() for name in network.roles]
     assert len(names) == 9
     for each in (each for name in names for each in role_named(name).steps()):
         assert all(need.is_required for need in each.needs) or not each.is_required
