@@ -1,4 +1,4 @@
-"""The Python side of a browser's tab, without a browser. `browser/test_play.py` has the whole."""
+"""The Python side of a browser's tab, without a browser. `../pages/test_play.py` has the whole."""
 
 from __future__ import annotations
 

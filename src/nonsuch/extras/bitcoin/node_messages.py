@@ -1,7 +1,7 @@
 """The messages between a pool and its Bitcoin node, inside one process.
 
 The core gets these messages from `LOCAL`, and sends `FoundBlock`, `BlockAsked` and `ChainAsked`
-there. `networks/bitcoin/bitcoind/follower.py` speaks with the node.
+there. `extras/bitcoin/bitcoind/follower.py` speaks with the node.
 """
 
 from __future__ import annotations
