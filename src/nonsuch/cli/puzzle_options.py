@@ -63,7 +63,7 @@ class PuzzleOptions(Group):
     ] = False
 
     def wanted(self) -> TargetOptions:
-        """The options that say which hashes count. A flag that is not set is None."""
+        """The options that say which hashes count, with None for each flag that is off."""
         given = (getattr(self, name, None) for name in TargetOptions._fields)
         return TargetOptions._make(None if value is False else value for value in given)
 

@@ -269,21 +269,19 @@ def display_job[Picture](
 
 
 def serve_metrics(
-    option: str | None,
+    option: str,
     statistics: Callable[[float], Measured],
     log: Logger,
     report: Callable[[float, str], object] | None = None,
 ) -> Job:
-    """A job that serves metrics, if `--metrics` says where.
+    """A job that serves metrics at the address of `--metrics`.
 
     `statistics` returns those of the core at a time of the event loop, and `report` what it knows
     of an address, for JSON. Raises `LocalError` if the option is not an address.
     """
-    endpoint = None if option is None else _parse_metrics_address(option)
+    endpoint = _parse_metrics_address(option)
 
     async def serve(_node: Node) -> None:
-        if endpoint is None:
-            return
         from nonsuch.web.metrics import serve_metrics  # It imports an HTTP server.
 
         clock = asyncio.get_running_loop().time

@@ -32,26 +32,6 @@ class NodeSeen(msgspec.Struct, frozen=True):
     rate: float | None = None
 
 
-BLOCKS_MAX = 40
-"""The last blocks that a report has: more than a projector shows in one line."""
-
-
-class BlockSeen(msgspec.Struct, frozen=True):
-    """A block of the best chain, and the node or person that has found it."""
-
-    id: str
-    parent: str
-    height: int
-    finder: str
-    at: float
-
-
-class ChainSeen(msgspec.Struct, frozen=True):
-    """The last blocks of the best chain, the tip last."""
-
-    blocks: tuple[BlockSeen, ...]
-
-
 class NodesSeen(msgspec.Struct, frozen=True):
     """All nodes that the reporting node knows. A node of its last report that is missing has left.
 

@@ -13,10 +13,14 @@ from nonsuch.extras.contest.contest import Contest
 from nonsuch.extras.contest.settings import ContestSettings
 from nonsuch.extras.contest.statistics import ContestStatistics
 from nonsuch.extras.contest.student_matching import Person
-from nonsuch.extras.contest.web.lecturer_controls import control_of, reports_of
+from nonsuch.extras.contest.web.lecturer_controls import (
+    BlockSeen,
+    ChainSeen,
+    control_of,
+    reports_of,
+)
 from nonsuch.node import LOCAL, Received, Started
 from nonsuch.study.theory import selfish
-from nonsuch.web.node_reports import BlockSeen, ChainSeen
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About

@@ -18,7 +18,6 @@ from nonsuch.extras.contest.contest import Contest
 from nonsuch.extras.contest.marks import FIND, TASKS
 from nonsuch.extras.contest.records import Stage
 from nonsuch.extras.contest.web.actions import Direction
-from nonsuch.web.node_reports import BLOCKS_MAX, BlockSeen, ChainSeen
 
 BUTTONS: dict[str, Direction] = {
     "start": "begin",
@@ -41,6 +40,26 @@ _PLAIN: dict[Direction, controls.Control] = {
     "again": controls.NewRound(),
     "finish": controls.Finish(),
 }
+
+
+BLOCKS_MAX = 40
+"""The last blocks that a report has: more than a projector shows in one line."""
+
+
+class BlockSeen(msgspec.Struct, frozen=True):
+    """A block of the best chain, and the node or person that has found it."""
+
+    id: str
+    parent: str
+    height: int
+    finder: str
+    at: float
+
+
+class ChainSeen(msgspec.Struct, frozen=True):
+    """The last blocks of the best chain, the tip last."""
+
+    blocks: tuple[BlockSeen, ...]
 
 
 class LostSeen(msgspec.Struct, frozen=True):

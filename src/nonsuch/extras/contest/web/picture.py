@@ -15,10 +15,16 @@ from nonsuch.extras.contest import facts
 from nonsuch.extras.contest.marks import ATTACK, points_text, rounded
 from nonsuch.extras.contest.player import ContestLost, ContestReached
 from nonsuch.extras.contest.statistics import ContestStatistics, PersonStatistics
-from nonsuch.extras.contest.web.lecturer_controls import FINISHED, LostSeen, RefusalsSeen
+from nonsuch.extras.contest.web.lecturer_controls import (
+    BLOCKS_MAX,
+    FINISHED,
+    BlockSeen,
+    ChainSeen,
+    LostSeen,
+    RefusalsSeen,
+)
 from nonsuch.extras.contest.web.rows import Attack, ContestTotals, Person, Refusals
 from nonsuch.support.text.formatting import plural
-from nonsuch.web.node_reports import BLOCKS_MAX, BlockSeen, ChainSeen
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.rows import GONE, Block, NodeState, Weight

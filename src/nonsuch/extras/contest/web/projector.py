@@ -19,8 +19,7 @@ from nonsuch.extras.contest import facts
 from nonsuch.extras.contest.people import People
 from nonsuch.extras.contest.records import BUILT_IN, PROVIDED
 from nonsuch.extras.contest.statistics import ContestStatistics, PersonStatistics
-from nonsuch.extras.contest.web.lecturer_controls import LostSeen, RefusalsSeen
-from nonsuch.web.node_reports import ChainSeen
+from nonsuch.extras.contest.web.lecturer_controls import ChainSeen, LostSeen, RefusalsSeen
 
 LETTERS_MAX = 3
 """Letters of a surname that may tell two students apart. After that, a number does."""
