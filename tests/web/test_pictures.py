@@ -925,6 +925,7 @@ def test_a_job_from_the_journal_has_its_message_and_what_was_done() -> None:
 
 def test_a_job_in_outline_shows_the_known_shards_and_the_progress_of_all() -> None:
     story = reported("pool", "pool", "pool")
+    story.tells("pool", pool.MinerJoined("lab", "lab:1", "nonsuch", 1))
     story.tells("pool", pool.JobAccepted(JOB, 0, 9_999, 2, MESSAGE, "liteminer"))
     story.tells("pool", pool.ShardLeased("lab", JOB, 1_000, 2_000))
     story.tells("pool", pool.JobOutlined(JOB, 6_000, ((0, 1_000), (3_000, 4_000)), 2_500, 100.0))
@@ -1041,8 +1042,9 @@ def test_a_job_without_miners_has_neither_a_speed_nor_a_time_left() -> None:
     job = story.table("jobs", pool_rows.Job)[JOB]
     assert job.rate > 0 < job.seconds_left
     story.tells("pool", pool.MinerLeft("anna", "it hung up", 1, 1))
-    assert job.rate > 0  # Ben searches.
+    assert story.table("jobs", pool_rows.Job)[JOB].rate > 0  # Ben searches.
     story.tells("pool", pool.MinerSilent("ben", 4.0, 1, 1))
+    job = story.table("jobs", pool_rows.Job)[JOB]
     assert (job.rate, job.seconds_left) == (0.0, None)
 
 

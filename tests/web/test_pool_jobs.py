@@ -11,7 +11,7 @@ from nonsuch import LocalError, Simulation, Target
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.web import job_list
 from nonsuch.networks.pool.web.rows import Job, JobTotals, Shard
-from nonsuch.web import actions
+from nonsuch.web import actions, fleet
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.rows import About
@@ -105,6 +105,45 @@ def test_a_paused_job_has_no_speed_and_its_released_shard_is_not_lost() -> None:
         "Job 'j' was paused by bob.",
         "Job 'j' was resumed and given priority -1.",
     ]
+
+
+@pytest.mark.parametrize(
+    ("fault", "end"),
+    [
+        (fleet.ProcessFrozen("pool"), "the pool is frozen."),
+        (fleet.ProcessKilled("pool"), "the pool is not running."),
+        (fleet.NodeCut("pool"), "the pool is cut off."),
+        (fleet.ProcessFrozen("m"), "0 miners are connected."),
+        (fleet.NodeCut("m"), "0 miners are connected."),
+    ],
+)
+def test_a_job_that_cannot_go_on_has_no_speed_whatever_is_reported_late(fault, end) -> None:
+    story = Story("pool")
+    story.begins("pool", role="pool")
+    story.begins("m", role="miner")
+    story.tells("pool", accepted())
+
+    def progress():
+        row = row_of(story)
+        return row.waiting, row.rate, row.seconds_left, story.nodes["m"].searching
+
+    for start in (0, 100):
+        story.tells("m", facts.Worked("j", start, start + 100, 1.0))
+    assert progress() == (False, 100, 8, True)
+    story.tells("", fault)
+    assert progress() == (True, 0, None, False)
+    for start in (200, 300):
+        story.tells("m", facts.Worked("j", start, start + 100, 1.0))
+    story.tells("client", facts.Progressed("j", 500, 1000, 100.0, 1, None))
+    assert progress() == (True, 0, None, False)
+    assert story.picture.part.summary() == f"Job 'j': 50% done; {end}"
+    story.begins("pool", role="pool")
+    story.tells("", fleet.ProcessThawed("m"))
+    story.tells("", fleet.Healed(), after=60)
+    story.tells("pool", facts.MinerJoined("m", "127.0.0.1:1", "nonsuch", 1))
+    for start in (400, 500):
+        story.tells("m", facts.Worked("j", start, start + 100, 1.0))
+    assert progress() == (False, 100, 4, True)
 
 
 def test_a_restart_of_the_pool_keeps_the_pause_and_the_miners_of_the_shards() -> None:
@@ -314,6 +353,6 @@ def test_a_target_may_have_a_last_nonce(network) -> None:
     ],
 )
 async def test_an_invalid_request_names_its_field(path, body, field) -> None:
-    fleet, sent = Fleet(About("pool")), json.dumps(body).encode()
+    network, sent = Fleet(About("pool")), json.dumps(body).encode()
     with pytest.raises(actions.BadRequest, match=f"^{field}"):
-        await actions.perform(fleet, f"/api/jobs/{path}", sent, control=True)
+        await actions.perform(network, f"/api/jobs/{path}", sent, control=True)
