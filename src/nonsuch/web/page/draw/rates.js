@@ -15,6 +15,9 @@ const APART = 7; // miners with their own colour; the rest share one layer
 
 /** @typedef {{name: string, hue: string, values: Float64Array, last: number}} Layer */
 
+/** An idle miner keeps the rate that it had. @param {import("../store.js").Row} node */
+const isSearching = (node) => Boolean(node.rate) && node.searching !== false;
+
 /** @param {import("../views.js").Page} page */
 export function rates(page) {
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
@@ -29,7 +32,7 @@ export function rates(page) {
   function draw(changes) {
     // Each node reports its rate once a second; with many nodes, rates change all the time.
     const second = Math.floor(page.store.at);
-    const hasSpeed = [...page.store.table("nodes").values()].some((node) => node.rate);
+    const hasSpeed = [...page.store.table("nodes").values()].some(isSearching);
     // After the last miner has left, there is no further change that would show it.
     const hasEnded = hadSpeed && !hasSpeed;
     const due = changes.any("rates") && (changes.reset || second !== drawn);
@@ -95,12 +98,12 @@ function stack({ store, colours }, second) {
       known = Math.max(known, slot + 1);
     }
     // A miner's speed is reported when it ends a shard, which can take many seconds.
-    if (node.state === "up" && node.rate) values.fill(node.rate, Math.max(0, known));
+    if (node.state === "up" && isSearching(node)) values.fill(node.rate, Math.max(0, known));
     return {
       name,
       hue: colours.of(name),
       values,
-      last: node.rate ? values[SECONDS - 1] || values[SECONDS - 2] : 0,
+      last: isSearching(node) ? values[SECONDS - 1] || values[SECONDS - 2] : 0,
     };
   });
   const some = all.filter((layer) => layer.values.some(Boolean));
