@@ -5,6 +5,9 @@ from __future__ import annotations
 import hashlib
 import random
 
+import msgspec
+
+from nonsuch import Simulation
 from nonsuch.registry import built_in
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
@@ -21,6 +24,7 @@ __all__ = [
     "node",
     "pool",
     "race",
+    "simulated",
     "told",
 ]
 
@@ -206,6 +210,11 @@ def _job(job: str, message: str, done: int, total: int) -> dict[str, object]:
         "finished": None,
         "seconds_left": None,
     }
+
+
+def simulated(network: Simulation) -> tuple[float, Tables]:
+    """The time and the tables of a simulation, for a stage."""
+    return network._picture.at, msgspec.json.decode(msgspec.json.encode(network._picture.whole()))
 
 
 def block(name: str, parent: str, height: int, miner: str, **more: object) -> Row:

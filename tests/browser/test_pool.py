@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import re
+
+import pytest
 from playwright.sync_api import Page, expect
 
+from nonsuch import Simulation
 from tests.browser.conftest import Visit, with_statistics
-from tests.browser.pictures import STARTED, node, pool, proof, told
+from tests.browser.pictures import STARTED, node, pool, proof, simulated, told
 from tests.browser.stage import Stage
 
 
@@ -185,6 +189,27 @@ def test_an_answer_is_never_covered_by_a_job_without_one(stage: Stage, visit: Vi
     expect(before).to_contain_text("nonce 830,111,222")
 
 
+@pytest.mark.parametrize(
+    ("end", "words"),
+    [
+        ({"state": "done", "wanted": "a hash that begins with 000"}, "No nonce meets the target."),
+        ({"state": "ended", "cancelled": True}, "The job was cancelled."),
+        ({"state": "ended"}, "cancelled before it was finished"),
+    ],
+)
+def test_a_job_that_ends_without_an_answer_stays_in_the_picture(stage, visit, end, words) -> None:
+    tables = pool()
+    ours, earlier = tables["jobs"]["a"], tables["jobs"]["b"]
+    stage.tell(STARTED + 33, tables)
+    page = visit()
+    stage.tell(STARTED + 41, {"jobs": {"a": ours | end | {"finished": STARTED + 41}}})
+    job = page.get_by_role("region", name="Job", exact=True)
+    expect(job).to_contain_text(words)
+    expect(job).to_contain_text(ours["message"])
+    expect(job.locator(".result.done")).to_have_count(0)
+    expect(page.locator(".before")).to_contain_text(f"Previous answer“{earlier['message']}”")
+
+
 def test_another_job_can_be_looked_at(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED, pool())
     page = visit()
@@ -229,6 +254,28 @@ def test_silent_miners_are_told_from_those_that_left(stage: Stage, visit: Visit)
     dead = {name: {**row, "state": "dead"} for name, row in miners.items()}
     stage.tell(STARTED + 1, {"nodes": dead})
     expect(waits).to_be_visible()
+
+
+@pytest.mark.parametrize(
+    ("fault", "words"), [("freeze", "frozen"), ("kill", "not running"), ("cut", "cut off")]
+)
+def test_without_its_pool_a_job_waits_and_nothing_has_a_speed(stage, visit, fault, words) -> None:
+    network = Simulation("pool", nodes=2, traffic=False)
+    network.submit("hello", 10**6)
+    network.run(20)
+    stage.tell(*simulated(network))
+    page = with_statistics(visit())
+    expect(page.locator(".progress")).to_contain_text("left")
+    speeds = page.get_by_role("region", name="Hash rate by miner")
+    expect(speeds).to_contain_text(re.compile(r"miner-1 [1-9]"))
+    getattr(network, fault)("pool")
+    network.run(2)  # The miners still end their shards.
+    stage.tell(*simulated(network))
+    expect(page.locator(".advice")).to_have_text(f"The job is queued, because the pool is {words}.")
+    expect(page.locator(".job-state")).to_have_text("queued")
+    expect(page.locator(".progress p")).to_have_text("searched")
+    expect(page.locator(".crew")).not_to_contain_text("H/s")
+    expect(speeds).to_contain_text("miner-1 0 H/s")
 
 
 def test_a_miner_keeps_its_speed_while_it_searches_a_long_shard(stage: Stage, visit: Visit) -> None:

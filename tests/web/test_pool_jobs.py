@@ -337,6 +337,9 @@ def test_a_target_may_have_a_last_nonce(network) -> None:
     network.run(30)
     row = job_in(network, job)
     assert (row["state"], row["nonce"], row["done"]) == ("done", None, 100)
+    assert "finished, but no nonce meets its target" in network.picture().svg
+    [news] = (row for row in network.table("told") if "no nonce meets" in row["text"])
+    assert news["kind"] == "info"
 
 
 @pytest.mark.parametrize(

@@ -51,6 +51,8 @@ def job_svg(title: str, job: Job, shards: Sequence[Shard], miners: Sequence[Node
 def _caption_lines(job: Job) -> tuple[str, str]:
     state = progress_of(job, "searched") if job.state == "running" else state_of(job)
     summary = f"Job {job.job}, {job.message[:MESSAGE_CHARACTERS]!r}: {state}"
+    if job.state == "done" and job.wanted and job.nonce is None:
+        summary += ", but no nonce meets its target"
     if job.best_nonce is None:
         return summary, ""
     lowest = "Lowest hash" if job.state == "done" else "Lowest hash so far"

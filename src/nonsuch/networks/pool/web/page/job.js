@@ -13,6 +13,8 @@ import { isOpen, mappedOf, nonceOf, progressOf, proofsOf } from "./words.js";
 /** @typedef {import("nonsuch/store.js").Row} Row @typedef {import("nonsuch/store.js").Store} Store */
 
 const LONG_DIGITS = /(0*\w{8})\w{8,}(\w{4})/g; // a whole hash would leave no room for the message
+/** @type {Record<string, string>} the states of the pool in which no job goes on, as in picture.py */
+const OUTAGES = { frozen: "frozen", dead: "not running", cut: "cut off" };
 
 /** @param {import("nonsuch/views.js").Page} page */
 export function jobPicture(page) {
@@ -77,8 +79,11 @@ function adviceOf(store, job) {
   if (!job) return `No job yet. The command \`${program} submit\` gives the pool one.`;
   if (job.paused) return "The job is paused, and keeps its progress.";
   if (job.cancelled) return "The job was cancelled.";
-  if (isOpen(job) && job.why && job.waiting !== false) return `The job is queued: ${job.why}.`;
-  if (!isOpen(job) || workingMiners(store).length) return "";
+  if (!isOpen(job)) return "";
+  const outage = OUTAGES[[...store.table("nodes").values()].find((node) => node.role === "pool")?.state];
+  if (outage) return `The job is queued, because the pool is ${outage}.`;
+  if (job.why && job.waiting !== false) return `The job is queued: ${job.why}.`;
+  if (workingMiners(store).length) return "";
   const how = store.about.reporter ? ` The command \`${program} miner\` starts one.` : "";
   return `The job is queued, because no miner is connected.${how}`;
 }

@@ -9,7 +9,7 @@ import { html, keptUnder, panel, put, say, sync, table } from "nonsuch/dom.js";
 import { count, isolated, plural } from "nonsuch/format.js";
 import { paced, READABLE_SECONDS } from "nonsuch/frames.js";
 import { sayCut } from "nonsuch/draw/glance.js";
-import { isOpen, nonceOf, progressOf, proofsOf, stateOf } from "./words.js";
+import { isOpen, lastEndedFirst, nonceOf, progressOf, proofsOf, stateOf } from "./words.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
@@ -69,7 +69,7 @@ export function jobTable({ store, act, ask }, choose) {
     if (!changes.any("jobs", "job_totals", "about") && !isBehind) return;
     const all = [...store.table("jobs").values()];
     const open = all.filter(isOpen).sort((left, right) => left.submitted - right.submitted);
-    const ended = all.filter((job) => !isOpen(job)).sort((left, right) => right.finished - left.finished);
+    const ended = all.filter((job) => !isOpen(job)).sort(lastEndedFirst);
     root.hidden = !all.length;
     root.classList.toggle("read-only", !mayAct(store.about));
     let room = NEW_LINES_MAX;

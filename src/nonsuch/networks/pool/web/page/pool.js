@@ -11,7 +11,7 @@ import { best } from "./best.js";
 import { form } from "./form.js";
 import { jobPicture } from "./job.js";
 import { jobTable } from "./jobs.js";
-import { nonceOf, stateOf } from "./words.js";
+import { lastEndedFirst, nonceOf, stateOf } from "./words.js";
 
 const DRAWN_SECONDS = 0.1; // drawing thousands of shards takes long
 const MESSAGE_CHARACTERS = 80; // of a job that is not on top
@@ -58,21 +58,19 @@ export function pool(page, root) {
   });
 }
 
-/** The selected job, or else the newest that runs, waits or is paused, or that of the latest answer.
+/** The selected job, or else the newest that runs, waits or is paused, or the one that ended last.
  * @param {import("nonsuch/store.js").Store} store @param {string} chosen */
 function jobNow(store, chosen) {
   const jobs = store.table("jobs");
   if (jobs.has(chosen)) return jobs.get(chosen);
   const rows = [...jobs.values()].sort((left, right) => right.submitted - left.submitted);
   const newest = (/** @type {string} */ state) => rows.find((row) => stateOf(row) === state);
-  return newest("running") ?? newest("queued") ?? newest("paused") ?? latestAnswer(store) ?? rows[0];
+  return newest("running") ?? newest("queued") ?? newest("paused") ?? rows.sort(lastEndedFirst)[0];
 }
 
-/** The job that got its answer last. @param {import("nonsuch/store.js").Store} store @param {string} [but] a job to leave out */
+/** The job that got its answer last. @param {import("nonsuch/store.js").Store} store @param {string} but a job to leave out */
 const latestAnswer = (store, but) =>
-  [...store.table("jobs").values()]
-    .filter((row) => row.hash && row.job !== but)
-    .sort((left, right) => right.finished - left.finished)[0];
+  [...store.table("jobs").values()].filter((row) => row.hash && row.job !== but).sort(lastEndedFirst)[0];
 
 /** The latest answer of another job, so that the job on top does not cover it.
  * @param {HTMLElement} box @param {import("nonsuch/store.js").Row | undefined} job */

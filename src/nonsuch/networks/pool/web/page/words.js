@@ -10,6 +10,9 @@ const ENDS = new Map([["done", "finished"], ["ended", "cancelled"]]);
 /** Whether it is queued, running or paused. @param {Row} job */
 export const isOpen = (job) => job.state === "running";
 
+/** @param {Row} left @param {Row} right */
+export const lastEndedFirst = (left, right) => right.finished - left.finished;
+
 /** The word for people, as `job_state` in statistics.py chooses it. @param {Row} job @returns {string} */
 export const stateOf = (job) =>
   ENDS.get(job.state) ?? (job.paused ? "paused" : job.waiting ? "queued" : "running");
