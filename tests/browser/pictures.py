@@ -7,7 +7,6 @@ import random
 
 import msgspec
 
-from nonsuch import Simulation
 from nonsuch.registry import built_in
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
@@ -24,7 +23,7 @@ __all__ = [
     "node",
     "pool",
     "race",
-    "simulated",
+    "tables_of",
     "told",
 ]
 
@@ -212,9 +211,9 @@ def _job(job: str, message: str, done: int, total: int) -> dict[str, object]:
     }
 
 
-def simulated(network: Simulation) -> tuple[float, Tables]:
-    """The time and the tables of a simulation, for a stage."""
-    return network._picture.at, msgspec.json.decode(msgspec.json.encode(network._picture.whole()))
+def tables_of(picture: Picture) -> tuple[float, Tables]:
+    """The time and the tables of a real picture, for a stage."""
+    return picture.at, msgspec.json.decode(msgspec.json.encode(picture.whole()))
 
 
 def block(name: str, parent: str, height: int, miner: str, **more: object) -> Row:

@@ -68,7 +68,7 @@ def test_the_page_has_the_confirmations_of_each_side_and_the_side_that_would_win
         f"It has {count} confirmations at peer-1 and 2 others; 0 confirmations at peer-4."
     )
     drawn = page.eval_on_selector_all(
-        ".block", "all => all.map(one => [one.dataset.id, one.matches('.stale, .new')])"
+        ".block", "all => all.map(one => [one.dataset.id, one.matches('.stale, .undecided')])"
     )
     best = {entry.block.id.hex() for entry in branch(strong.tip)}
     assert {(block in best, is_pale) for block, is_pale in drawn} == {(True, False), (False, True)}

@@ -6,9 +6,11 @@ import pytest
 from playwright.sync_api import Locator, Page, expect
 
 from nonsuch.networks.gossip.fleets import FIRST
+from nonsuch.web.fleet import NodeCut
 from tests.browser.conftest import Visit, with_statistics
-from tests.browser.pictures import STARTED, about, block, chain, node
+from tests.browser.pictures import STARTED, about, block, chain, node, tables_of
 from tests.browser.stage import Row, Stage
+from tests.web.test_pictures import Story, mined
 
 
 def _fork() -> dict[str, dict[str, Row]]:
@@ -273,18 +275,68 @@ def test_tiles_count_blocks_whose_rows_have_gone(stage: Stage, visit: Visit) -> 
         expect(page.get_by_text(text, exact=True)).to_be_visible()
 
 
-def test_a_block_that_few_nodes_have_yet_is_new_and_not_stale(stage: Stage, visit: Visit) -> None:
+def test_a_block_that_few_nodes_have_yet_is_not_stale(stage: Stage, visit: Visit) -> None:
     tables = _fork()
     root, left, _ = tables["blocks"].values()
-    young = {**block("young", str(left["id"]), 2, "node-1"), "best": False}
+    young = block("young", str(left["id"]), 2, "node-1", best=False, undecided=True)
     blocks = {str(row["id"]): row for row in (root, left, young)}
-    totals = {"totals": {"blocks": 3, "stale": 1}}
+    totals = {"totals": {"blocks": 3, "stale": 0, "undecided": 1}}
     stage.tell(STARTED + 2, {**tables, "blocks": blocks, "block_totals": totals})
     page = with_statistics(visit(still=True))
-    expect(page.get_by_text("0 of 3", exact=True)).to_be_visible()
+    expect(page.get_by_text("0 of 3, 1 undecided", exact=True)).to_be_visible()
     assert _level(_at(page, young)) == pytest.approx(_level(_at(page, root)), abs=3)
     _at(page, young).click()
-    expect(page.locator(".tree-box .detail")).to_contain_text("Height 2, new:")
+    expect(page.locator(".tree-box .detail")).to_contain_text("Height 2, undecided:")
+
+
+def _two_miners(network: str) -> Story:
+    story = Story(network)
+    story.begins("node-1", "node-2", role=network)
+    mined(story, "node-1", "0", "", 0, "node-2")
+    return story
+
+
+@pytest.mark.parametrize("network", ["gossip", "peer"])
+def test_in_a_tie_no_block_is_stale_until_the_next_one(stage, visit, network) -> None:
+    story = _two_miners(network)
+    mined(story, "node-1", "1", "0", 1)
+    mined(story, "node-2", "rival", "0", 1)
+    stage.tell(*tables_of(story.picture))
+    page = with_statistics(visit(still=True))
+    rival, line = _at(page, {"id": "rival"}), page.locator(".block-list tr", has_text="rival")
+    rival.click()
+    for word, counts in (("undecided", "0 of 3, 1 undecided"), ("stale", "1 of 4")):
+        expect(rival.locator(".note")).to_have_text(word)
+        expect(page.locator(f".block.{word}")).to_have_count(1)
+        expect(line).to_contain_text(word)
+        expect(page.locator(".tree-box .detail")).to_contain_text(f"Height 1, {word}:")
+        expect(page.get_by_text(counts, exact=True)).to_be_visible()
+        mined(story, "node-1", "2", "1", 2)
+        stage.tell(*tables_of(story.picture))
+
+
+@pytest.mark.parametrize(("network", "width"), [("gossip", 1400), ("peer", 390)])
+def test_a_node_far_behind_stays_at_the_edge_of_the_tree(stage, visit, network, width) -> None:
+    story = _two_miners(network)
+    mined(story, "node-1", "1", "0", 1, "node-2")
+    story.tells("", NodeCut("node-2"))
+    stage.tell(*tables_of(story.picture))
+    page = visit(width=width, still=True)
+    mark = page.get_by_role("button", name="node-2 at block 1")
+    expect(page.locator(".flag")).to_have_count(2)
+    expect(mark).to_be_hidden()
+    for height in range(2, 40):
+        mined(story, "node-1", str(height), str(height - 1), height)
+    stage.tell(*tables_of(story.picture))
+    mark.click()
+    expect(page.locator(".flag", has_text="2")).to_be_in_viewport(ratio=0.99)
+    expect(page.locator(".tree-box .detail")).to_contain_text("Height 1,")
+    expect(mark).to_be_hidden()
+    page.keyboard.press("End")
+    expect(mark).to_be_visible()
+    mined(story, "node-1", "40", "39", 40, "node-2")
+    stage.tell(*tables_of(story.picture))
+    expect(page.locator(".behind")).to_be_hidden()
 
 
 def test_the_first_block_that_travels_is_no_statistic(stage: Stage, visit: Visit) -> None:

@@ -9,7 +9,7 @@ from playwright.sync_api import Page, expect
 
 from nonsuch import Simulation
 from tests.browser.conftest import Visit, with_statistics
-from tests.browser.pictures import STARTED, node, pool, proof, simulated, told
+from tests.browser.pictures import STARTED, node, pool, proof, tables_of, told
 from tests.browser.stage import Stage
 
 
@@ -263,14 +263,14 @@ def test_without_its_pool_a_job_waits_and_nothing_has_a_speed(stage, visit, faul
     network = Simulation("pool", nodes=2, traffic=False)
     network.submit("hello", 10**6)
     network.run(20)
-    stage.tell(*simulated(network))
+    stage.tell(*tables_of(network._picture))
     page = with_statistics(visit())
     expect(page.locator(".progress")).to_contain_text("left")
     speeds = page.get_by_role("region", name="Hash rate by miner")
     expect(speeds).to_contain_text(re.compile(r"miner-1 [1-9]"))
     getattr(network, fault)("pool")
     network.run(2)  # The miners still end their shards.
-    stage.tell(*simulated(network))
+    stage.tell(*tables_of(network._picture))
     expect(page.locator(".advice")).to_have_text(f"The job is queued, because the pool is {words}.")
     expect(page.locator(".job-state")).to_have_text("queued")
     expect(page.locator(".progress p")).to_have_text("searched")

@@ -191,14 +191,16 @@ def test_a_picture_has_a_thousand_nodes_and_the_dead_make_room() -> None:
     assert {f"m{number}" for number in range(0, 1_500, 2)} <= picture.whole()["nodes"].keys()
 
 
-def test_blocks_are_undecided_during_a_split_and_the_summary_names_the_winner() -> None:
+def test_during_a_split_the_summary_names_the_winner() -> None:
     network = Simulation("gossip", nodes=2)
     network.run(100)
     network.cut("node-2")
     network.run(600)
+    while len({row["height"] for row in network.nodes()}) == 1:
+        network.run(10)
     winner = max(network.nodes(), key=lambda row: row["height"])["name"]
     forecast = f"The branch of {winner} has the most work, and would win."
-    assert network.summary().endswith(f"blocks stale or undecided. {forecast}")
+    assert network.summary().endswith(f"blocks stale. {forecast}")
     network.mend("node-2")
     network.run(100)
     assert network.summary().endswith("blocks stale.")
@@ -609,6 +611,67 @@ def test_a_block_that_was_best_before_its_finder_was_known_counts() -> None:
     assert (row.mined, row.kept, row.share) == (1, 1, 1.0)
 
 
+def test_in_a_tie_the_rival_branch_is_undecided_until_the_next_block() -> None:
+    story = Story("gossip")
+    story.begins("a", "b", role="gossip")
+    mined(story, "a", "root", "", 0, "b")
+
+    def state() -> tuple[list[str], str, int, int]:
+        undecided = [key for key, row in story.table("blocks", rows.Block).items() if row.undecided]
+        counts = story.picture.part.summary().split("; ")[1].split(".")[0]
+        svg = story.picture.part.drawn("", None)
+        assert ("Pale blocks are undecided" in svg) == bool(undecided)
+        return undecided, counts, svg.count('opacity="0.35"'), svg.count("stroke-dasharray")
+
+    mined(story, "a", "a1", "root", 1)
+    mined(story, "b", "b1", "root", 1)
+    assert state() == (["b1"], "0 of 3 blocks stale, 1 undecided", 1, 0)
+    mined(story, "a", "a2", "a1", 2)
+    assert state() == ([], "1 of 4 blocks stale", 0, 1)
+    mined(story, "b", "b2", "b1", 2)
+    assert state() == (["b1", "b2"], "0 of 5 blocks stale, 2 undecided", 2, 0)
+    mined(story, "b", "b3", "b2", 3)
+    assert state() == ([], "2 of 6 blocks stale", 0, 2)
+    story.tells("", fleet.ProcessKilled("b"))  # Its branch would still win.
+    assert state() == (["b1", "b2", "b3"], "0 of 6 blocks stale, 3 undecided", 3, 0)
+
+
+def test_a_higher_branch_with_less_work_is_stale_also_after_its_peer_has_left_it() -> None:
+    story = Story("peer")
+    story.begins("a", "b", role="peer")
+    for name, parent, height, work in [("a1", "0", 1, 9), ("b1", "0", 1, 2), ("b2", "b1", 2, 4)]:
+        mined(story, name[0], name, parent, height)
+        story.tells(name[0], peer.TipMoved(name, height, 0, work=work))
+    for tip in (peer.TipMoved("b2", 2, 0, work=4), peer.TipMoved("a1", 1, 0, work=9)):
+        story.tells("b", tip)
+        totals = story.table("block_totals", rows.BlockTotals)["totals"]
+        assert (totals.stale, totals.undecided) == (2, 0)
+
+
+def test_the_branch_of_a_cheat_is_never_undecided() -> None:
+    story = Story("gossip")
+    story.begins("a", role="gossip")
+    story.tells("", fleet.ProcessStarted("liar", "gossip", lies=True))
+    mined(story, "a", "root", "", 0, "liar")
+    mined(story, "liar", "forged", "root", 1)
+    row = story.table("blocks", rows.Block)["forged"]
+    assert (row.best, row.undecided) == (False, False)
+
+
+def test_a_drawing_names_the_nodes_that_are_behind_its_first_block() -> None:
+    story = Story("gossip")
+    story.begins("a", "b", "c", "d", role="gossip")
+    for height in range(50):
+        others = "b c d" if height < 3 else "c" if height < 9 else ""
+        mined(story, "a", f"block {height}", f"block {height - 1}", height, others)
+    story.tells("", fleet.ProcessKilled("d"))
+    story.picture.part.settle()
+    drawn = story.picture.part.drawn
+    assert "Before the first of these blocks: b at height 2, and 1 other node." in drawn("", None)
+    assert "blocks: b at height 2.<" in drawn("", range(8, 20))
+    assert "Before" not in drawn("", range(2, 20))
+
+
 def test_stale_blocks_are_counted_though_their_rows_have_gone(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -622,7 +685,7 @@ def test_stale_blocks_are_counted_though_their_rows_have_gone(
             side = gossip.BlockAccepted(f"x {height}", f"best {height - 1}", height, "", "d", False)
             story.tells("b", side)
     totals = story.table("block_totals", rows.BlockTotals)["totals"]
-    assert (totals.blocks, totals.stale) == (51, 10)
+    assert (totals.blocks, totals.stale, totals.undecided) == (51, 9, 1)  # The last one ties.
     assert len(story.table("blocks", rows.Block)) == 10
 
 

@@ -196,6 +196,7 @@ class PoolTotals(msgspec.Struct):
 class Block(msgspec.Struct):
     """A block, the node that found it, and how it spread.
 
+    Beside the `best` chain, it is stale unless it is `undecided`: then no branch has more work.
     If it has transactions, `data` has one on each line, and `own` the indices of the user's.
     `fields` has what else a node has reported of it, and `payments` the id of each line's payment.
 
@@ -219,6 +220,7 @@ class Block(msgspec.Struct):
     own: tuple[int, ...] = ()
     fields: dict[str, str] = {}
     payments: tuple[str, ...] = ()
+    undecided: bool = False
 
 
 class BlockTotals(msgspec.Struct):
@@ -230,6 +232,7 @@ class BlockTotals(msgspec.Struct):
     blocks: int = 0
     stale: int = 0
     split: str = ""
+    undecided: int = 0
 
 
 class Reorg(msgspec.Struct):

@@ -10,6 +10,9 @@ a cheat or of a dead node counts only if there is no other. Nodes that report no
 target, so their heights decide. This is computed only before the rows are read, since tips move
 much more often.
 
+Another block is **undecided** while a branch through it has as much work as the best chain, and
+**stale** from then on.
+
 Only a block that is exactly one higher than its parent is linked to it. So there can be no cycles,
 whatever nodes report.
 """
@@ -60,6 +63,7 @@ class ChainPart(Part):
         self._holders = BoundedDict[str, set[str]](BLOCKS_MAX)
         self._first_children = BoundedDict[str, str](BLOCKS_MAX)
         self._chainwork = BoundedDict[str, int](NODES_MAX)
+        self._tip_chainwork = BoundedDict[str, int](BLOCKS_MAX)
         self._smaller_id_wins = False
         self._sides: list[Node] = []
         self._cheats: set[str] = set()
@@ -81,8 +85,8 @@ class ChainPart(Part):
         most = max(tips.values(), default=0)
         agree = f"{most} of {plural(tips.total(), 'node')} agree"
         stale = f"{total.stale:,} of {plural(total.blocks, 'block')} stale"
-        if total.split or height > self._best_height():  # These may still join the best chain.
-            stale += " or undecided"
+        if total.undecided:
+            stale += f", {total.undecided:,} undecided"
         return f"Height {height:,}: {agree}; {stale}. {total.split}".strip()
 
     def drawn(self, title: str, which: range | str | None) -> str:
@@ -236,6 +240,8 @@ class ChainPart(Part):
         if self._cheats and not row.lies and self._holders.get(row.tip or "", set()) - self._cheats:
             self._cheats.discard(now.node)
         row.tip, row.height = tip, height
+        known = self._tip_chainwork.get(tip, 0), self._chainwork.get(now.node, 0)
+        self._tip_chainwork[tip] = max(known)  # The node may still have its last tip's work.
         if now.node not in self._secretive:
             self._chainwork[now.node] = self._chainwork.get(now.node, 0)
             self._have_tips_moved = True
@@ -264,11 +270,30 @@ class ChainPart(Part):
         for block in self.blocks.rows.values():
             if block.best != (block.id in best):
                 self._toggle_on_best_chain(block)
+        self._mark_undecided(self._work_of((running or nodes)[0]) if nodes else (0, 0))
         is_split = any(row.tip not in best or row.cut for row in running)
         self._sides = running if is_split and len({row.tip for row in running}) > 1 else []
         split = self._forecast(nodes[0], running) if running else ""
         if split != self.totals.row.split:
             self.totals.change().split = split
+
+    def _mark_undecided(self, best_work: tuple[int, int]) -> None:
+        """If no node has reported a block's work, its height decides. A cheat's cannot win."""
+        contending: set[str | None] = set()
+        undecided = 0
+        for block in sorted(self.blocks.rows.values(), key=lambda row: -row.height):
+            work = self._tip_chainwork.get(block.id, best_work[0]), block.height
+            is_strong = work >= best_work and not self._holders[block.id] <= self._cheats
+            is_undecided = not block.best and (is_strong or block.id in contending)
+            if is_undecided:
+                contending.add(block.parent)
+                undecided += 1
+            if block.undecided != is_undecided:
+                block.undecided = is_undecided
+                self.blocks.touch(block.id)
+        if change := undecided - self.totals.row.undecided:
+            self.totals.change().stale -= change
+            self.totals.row.undecided = undecided
 
     def _work_of(self, node: Node) -> tuple[int, int]:
         """A peer reports a new tip before its work. Until then, the height shows the growth."""

@@ -31,6 +31,7 @@ KEY = (
 
 OWN = "★"
 OWN_KEY = f"A block with {OWN} has a transaction of yours."
+UNDECIDED_KEY = "Pale blocks are undecided: no branch has more work than theirs."
 
 
 def tree_svg(
@@ -53,10 +54,26 @@ def tree_svg(
     body = [svg.label(8, 38, summary, "t"), *tree.elements()]
     body.append(svg.label(8, tree.bottom + 20, KEY if shown else "", "q"))
     height = tree.bottom + 30
-    if any(block.own for block in shown):
-        body.append(svg.label(8, height + 8, OWN_KEY, "q"))
+    notes = (
+        OWN_KEY * any(block.own for block in shown),
+        UNDECIDED_KEY * any(block.undecided for block in shown),
+        _name_nodes_behind(nodes, min((block.height for block in shown), default=0)),
+    )
+    for note in filter(None, notes):
+        body.append(svg.label(8, height + 8, note, "q"))
         height += 18
     return svg.page(2 * LEFT + LINE_HEIGHTS * COLUMN, height, title, summary, body)
+
+
+def _name_nodes_behind(nodes: Sequence[Node], first: int) -> str:
+    """A sentence about the running nodes whose tips are below the `first` height that is drawn."""
+    tips = ((node.height or 0, node.name) for node in nodes if node.tip and node.state not in GONE)
+    behind = [tip for tip in tips if tip[0] < first]
+    if not behind:
+        return ""
+    (height, name), others = min(behind), len(behind) - 1
+    more = f", and {plural(others, 'other node')}" if others else ""
+    return f"Before the first of these blocks: {name} at height {height:,}{more}."
 
 
 def _with_genesis(blocks: Mapping[str, Block]) -> Mapping[str, Block]:
@@ -142,6 +159,8 @@ class _Tree:
     def _draw_block(self, block: Block) -> Iterator[str]:
         (x, y), number = self._positions[block.id], self._numbers.get(block.miner, -1)
         paint = svg.fill_attributes(number) if block.best else svg.dash_attributes(number)
+        if block.undecided:
+            paint = f'{svg.fill_attributes(number)} opacity="0.35"'
         yield f'<rect {paint} x="{x}" y="{y}" width="{BOX_WIDTH}" height="{BOX_HEIGHT}" rx="5"/>'
         kind, middle = svg.label_kind_on(number) if block.best else "t", x + BOX_WIDTH / 2
         yield '<g font-size="15" font-weight="600">'

@@ -9,6 +9,7 @@ import { moment } from "nonsuch/moment.js";
 import { figures } from "nonsuch/draw/plot.js";
 import { shares } from "nonsuch/draw/shares.js";
 import { known, tree } from "nonsuch/draw/tree.js";
+import { stateOf } from "nonsuch/draw/words.js";
 
 const HEADS = ["#Found at", "#Height", "Block", "Parent", "Miner", "Chain", "Secret"];
 
@@ -165,7 +166,7 @@ function blockList(store) {
           shortId(block.id),
           shortId(block.parent),
           block.miner || "–",
-          block.best ? "best" : "stale",
+          stateOf(block),
           block.secret
             ? "still"
             : block.sent == null

@@ -11,7 +11,7 @@ import { propagation, travelled } from "./propagation.js";
 import { shares } from "./shares.js";
 import { transaction } from "./transaction.js";
 import { byTip, tree } from "./tree.js";
-import { bestHeight, isNew } from "./words.js";
+import { stateOf } from "./words.js";
 
 /** @type {import("../views.js").View} for a network without a drawing of its own */
 export const PLAIN = {
@@ -25,7 +25,7 @@ export const PLAIN = {
     [maySteer, "Cut a node off (⋯ beside its name), and reconnect it some blocks later. Which branch wins after this partition?"],
     [maySteer, "Kill a node, and restart it later. Does it get the blocks that it has missed?"],
     "Click a block to see its hash, its parent and its content.",
-    "Find a pale block in the tree. It is stale: the miners built on another block.",
+    "Find a dashed block in the tree. It is stale: the miners built on another block.",
     "Watch the circles of the nodes move to a new block while it spreads.",
   ],
   draw: chain,
@@ -61,7 +61,7 @@ export function chain(page, root, { hasTransactions = false, remark = "", forest
   root.append(listed.root, statistics(summary.root, pair, undone.root));
   const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
     if (changes.any("about")) ask.hidden = !mayAct(store.about);
-    if (changes.any("blocks", "nodes")) summarise(store, summary);
+    if (changes.any("blocks", "nodes", "block_totals")) summarise(store, summary);
     listed.root.hidden = !store.table("blocks").size;
     pair.hidden = alone || listed.root.hidden;
     if (!alone) {
@@ -102,14 +102,11 @@ function agreement(store) {
 
 /** @param {import("../store.js").Store} store @param {import("./plot.js").Figures} tiles */
 function summarise(store, tiles) {
-  const known = [...store.table("blocks").values()];
-  const height = bestHeight(known);
-  const { blocks = 0, stale: others = 0 } = store.totals("block");
-  const stale = Math.max(0, others - known.filter((block) => isNew(block, height)).length);
+  const { blocks = 0, stale = 0, undecided = 0 } = store.totals("block");
   tiles.set(
     "Stale blocks",
     blocks ? percent(stale / blocks) : "–",
-    `${count(stale)} of ${count(blocks)}`,
+    `${count(stale)} of ${count(blocks)}${undecided ? `, ${count(undecided)} undecided` : ""}`,
   );
   const self = store.table("nodes").get(store.about.reporter);
   if (self) {
@@ -188,7 +185,6 @@ function blockList(page, alone) {
     const rows = [...store.table("blocks").values()].sort(
       (left, right) => right.height - left.height || right.at - left.at,
     );
-    const height = bestHeight(rows);
     sync(
       body,
       rows.slice(0, LISTED),
@@ -200,7 +196,7 @@ function blockList(page, alone) {
           shortId(block.id),
           shortId(block.parent),
           block.miner || "–",
-          block.best ? "best" : isNew(block, height) ? "new" : "stale",
+          stateOf(block),
           block.seen,
           seconds(block.t50),
           seconds(block.t90),

@@ -7,7 +7,7 @@
  */
 
 import { html, put, say, svg, sync } from "../dom.js";
-import { count, isGone, plural, seconds, shortId, whole } from "../format.js";
+import { byName, count, isGone, isolated, plural, seconds, shortId, whole } from "../format.js";
 import { motion } from "../frames.js";
 import { moment } from "../moment.js";
 import { approach, clamp, niceStep } from "../scale.js";
@@ -15,7 +15,7 @@ import { openedBlock } from "./block.js";
 import { steer } from "./steering.js";
 import { LANES_MAX, layOut } from "./tree_layout.js";
 import { FLAG, HOLDS, fillBlock, fillFlag, flagsOf, isRound, makeBlock, makeFlag } from "./tree_parts.js";
-import { bestHeight, isNew, noBlock, sidesOf } from "./words.js";
+import { bestHeight, noBlock, sidesOf, stateOf } from "./words.js";
 
 const SIDE = { least: 0.3, held: 1, behind: 3, usual: 5, most: 7.5 }; // the width of a block, in em; see `fit`
 const STRETCH_MOST = 1.35; // the height of a block, in sides, if its lane has the room
@@ -32,8 +32,8 @@ const ZOOM = 1.4;
 /** @typedef {{from: number, to: number}} Heights */
 
 /**
- * What a tree shows. A block has `id`, `parent`, `height`, `at`, `best` and `miner`. A `label` takes
- * the place of the miner's name on it.
+ * What a tree shows. A block has `id`, `parent`, `height`, `at`, `best`, `undecided` and `miner`. A
+ * `label` takes the place of the miner's name on it.
  *
  * @typedef {object} Source
  * @property {string[]} tables those of which the blocks are made
@@ -46,7 +46,7 @@ const ZOOM = 1.4;
  * @property {() => string} legend what its blocks mean, beyond their words and flags
  * @property {() => string} empty while there is no block
  *
- * @typedef {"best" | "new" | "stale"} State
+ * @typedef {ReturnType<typeof stateOf>} State
  */
 
 /** The table of all blocks that the nodes know. @param {import("../store.js").Store} store
@@ -100,6 +100,8 @@ export function tree(page, source = known(page.store)) {
   const button = (text, click, name) =>
     html("button", { type: "button", class: "plain", "aria-label": name, click }, text);
   const follow = button("Follow the tip", () => look(null));
+  const laggard = button("", () => openBlock(behind()[0]?.tip ?? ""));
+  laggard.classList.add("behind");
   const tools = html(
     "div",
     { class: "tools" },
@@ -118,11 +120,9 @@ export function tree(page, source = known(page.store)) {
     },
     drawing,
     waiting,
+    laggard,
   );
-  const opened = openedBlock((id) => {
-    select(id);
-    stage.focus({ preventScroll: true }); // the button that was pressed disappears
-  }, store);
+  const opened = openedBlock(openBlock, store);
   const root = html("div", { class: "tree-box" }, title, tools, stage, detail, opened.root);
 
   /** @type {ReadonlyMap<string, Block>} */
@@ -141,7 +141,7 @@ export function tree(page, source = known(page.store)) {
   const drawnLane = new Map();
   /** @type {Map<string, {height: number, lane: number, slot: number}>} */
   const drawnFlag = new Map();
-  let [bottom, top, best] = [0, 0, -1]; // heights: the least, the greatest, and the best chain's
+  let [bottom, top] = [0, 0]; // the least and the greatest height
   let arrived = Infinity; // blocks above this height have just come
   let looked = /** @type {number | null} */ (null); // the height at the tip's place; null follows
   let held = /** @type {Heights | undefined} */ (undefined); // those that stay in sight
@@ -153,8 +153,6 @@ export function tree(page, source = known(page.store)) {
   let [isStale, jumps] = [true, true];
 
   const laneOf = (/** @type {Block} */ block) => lanes.get(block.id) ?? 0;
-  /** @param {Block} block @returns {State} */
-  const stateOf = (block) => (block.best ? "best" : isNew(block, best) ? "new" : "stale");
 
   // Sizes, in pixels.
 
@@ -265,6 +263,12 @@ export function tree(page, source = known(page.store)) {
     again();
   }
 
+  /** @param {string} id */
+  function openBlock(id) {
+    select(id);
+    stage.focus({ preventScroll: true }); // the button that was pressed disappears
+  }
+
   /** Select the next block along the chain, or on another branch at the same height.
    * @param {number} along @param {number} down */
   function step(along, down) {
@@ -325,7 +329,7 @@ export function tree(page, source = known(page.store)) {
     lanes = layOut(rows.values(), lanes);
     byHeight = Map.groupBy(rows.values(), (block) => block.height);
     const heights = rows.size ? [...byHeight.keys()] : [0];
-    [bottom, top, best] = [Math.min(...heights), Math.max(...heights), bestHeight(rows.values())];
+    [bottom, top] = [Math.min(...heights), Math.max(...heights)];
     for (const id of drawnLane.keys()) if (!rows.has(id)) drawnLane.delete(id);
   }
 
@@ -432,7 +436,18 @@ export function tree(page, source = known(page.store)) {
     return `M${left} ${up}C${middle} ${up} ${middle} ${down} ${right} ${down}`;
   }
 
+  /** The running nodes whose tips are to the left of the view, the lowest first. */
+  function behind() {
+    const first = last(goal) - across(goal.side) - MARGIN / 2;
+    const nodes = [...byTip(store).values()].flat().filter((node) => rows.size && node.height < first);
+    return nodes.sort((left, right) => left.height - right.height || byName(left.name, right.name));
+  }
+
   function describe() {
+    const [lowest, ...others] = behind();
+    const more = others.length ? `, and ${plural(others.length, "other")}` : "";
+    say(laggard, lowest ? `← ${isolated(lowest.name)} at block ${count(lowest.height)}${more}` : "");
+    put(laggard, { hidden: !lowest, disabled: !rows.has(lowest?.tip) });
     const block = rows.get(selected);
     const hint = [
       held && `The view stays at the fork after block ${count(held.from)}.`,

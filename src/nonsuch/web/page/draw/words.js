@@ -41,9 +41,9 @@ export const round = (value) => seconds(value).replace(/\.0+ /, " ");
 export const bestHeight = (blocks) =>
   [...blocks].reduce((most, block) => (block.best ? Math.max(most, block.height) : most), -1);
 
-/** Whether a block is above the best chain: its branch is secret, or lacks work, and may still win.
- * @param {import("../store.js").Row} block @param {number} height of the best chain */
-export const isNew = (block, height) => !block.best && block.height > height;
+/** A block beside the best chain is stale only if that has more work than the block's branch.
+ * @param {import("../store.js").Row} block */
+export const stateOf = (block) => (block.best ? "best" : block.undecided ? "undecided" : "stale");
 
 /** The confirmations of a block at the running nodes, if these are on different branches.
  * @param {import("../store.js").Row} block @param {import("../store.js").Store} store */

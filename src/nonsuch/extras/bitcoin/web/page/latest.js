@@ -63,12 +63,13 @@ function blocksOf(store) {
       parent: (isReplaced(block) && found.get(height - 1)?.find(isReplaced)?.block) || parent,
       miner: block.worker,
       best: block.state === "won",
+      undecided: block.state === "sent",
     }));
     const isOpen = height >= next;
     // A block on the way takes the place of the next one.
     const first = own.find((block) => block.best || (isOpen && block.state === "sent"));
     const other = isOpen
-      ? { id: `${NEXT} ${height}`, label: "next", state: NEXT, reward }
+      ? { id: `${NEXT} ${height}`, label: "next", state: NEXT, reward, undecided: true }
       : { id: `other ${height}`, best: true };
     if (first || height <= next) all.push(first ?? { ...other, parent, height, at: 0 });
     parent = all.at(-1)?.id ?? "";

@@ -19,7 +19,7 @@ export default {
     [maySteer, "Set “Packet loss” to 50 %. Do more blocks become stale?"],
     [maySteer, "Kill a miner, and restart it later: it gets the blocks that it has missed."],
     "Click a block to see its hash, its miner and its confirmations.",
-    "Find a pale block in the tree. It is stale: the miners built on another block.",
+    "Find a dashed block in the tree. It is stale: the miners built on another block.",
     "Watch the circles of the nodes move to a new block while it spreads.",
   ],
   draw: (page, root) => {

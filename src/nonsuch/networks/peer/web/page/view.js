@@ -34,7 +34,7 @@ export default {
     [maySteer, "Cut a peer off (⋯ beside its name), and reconnect it some blocks later. Which branch wins after this partition?"],
     [maySteer, "Kill a peer, and restart it later: it gets the blocks that it has missed."],
     "Click a block to see its hash, its nonce and its transactions.",
-    "Find a pale block in the tree. It is stale: the miners built on another block.",
+    "Find a dashed block in the tree. It is stale: the miners built on another block.",
     "Watch the circles of the nodes move to a new block while it spreads.",
   ],
   draw,
