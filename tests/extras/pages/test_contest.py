@@ -238,7 +238,11 @@ def test_an_attack_is_announced_and_drawn_and_thirty_people_still_fit(
     expect(page.locator(".strip del b")).to_have_text(["Bob", "Bob"])
     expect(page.locator(".strip li").nth(1).locator("del")).to_be_in_viewport(ratio=0.99)
     expect(page.locator("tbody tr").last).to_be_in_viewport(ratio=0.99)
-    stage.tell(STARTED + 47.5, {})
+    expect(page.locator(".strip del span")).to_have_text(["stale", "↳ stale"])
+    stage.tell(
+        STARTED + 47.5, {"lost_blocks": {key: lost[key] | {"undecided": True} for key in lost}}
+    )
+    expect(page.locator(".strip del span")).to_have_text(["undecided", "↳ undecided"])
     expect(news).to_be_hidden()
 
 

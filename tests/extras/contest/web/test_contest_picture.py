@@ -137,6 +137,22 @@ def test_several_attackers_get_no_more_than_the_chain_has() -> None:
     assert [row.theory for row in rows] == pytest.approx([0.5, 0.5, 0])
 
 
+def test_a_branch_that_ties_with_the_chain_is_undecided() -> None:
+    room = Room(task=4)
+    anna, bob = room.joins("anna"), room.joins("bob")
+    fork = room.tip
+
+    def undecided():
+        tables = seen(Picture(About("contest")), *reports_of(room.core, room.now))
+        return [row.undecided for row in tables["lost_blocks"].values()]
+
+    room.extends(anna, "anna", fork, 2)
+    room.extends(bob, "bob", fork, 2)
+    assert undecided() == [True, True]
+    room.extends(anna, "anna", room.tip)
+    assert undecided() == [False, False]
+
+
 def test_the_lost_branch_is_shown_and_a_late_block_is_no_attack() -> None:
     room = Room(task=4)
     anna, bob, late = (room.joins(name) for name in ("anna", "bob", "late"))

@@ -47,13 +47,14 @@ BLOCKS_MAX = 40
 
 
 class BlockSeen(msgspec.Struct, frozen=True):
-    """A block of the best chain, and the node or person that has found it."""
+    """A block and its finder. Beside the best chain, its branch `ties` if it has as much work."""
 
     id: str
     parent: str
     height: int
     finder: str
     at: float
+    ties: bool = False
 
 
 class ChainSeen(msgspec.Struct, frozen=True):
@@ -120,28 +121,33 @@ def _task_begins_sentence(task: int, stage: Stage) -> str:
 def reports_of(core: Contest, now: float) -> tuple[object, ...]:
     """The table and the last blocks, without those with which the contest has begun the chain."""
 
-    def seen(entries: Iterable[Entry[TextBlock]]) -> tuple[BlockSeen, ...]:
+    def seen(entries: Iterable[tuple[Entry[TextBlock], bool]]) -> tuple[BlockSeen, ...]:
         return tuple(
-            BlockSeen(block.id.hex(), block.parent.hex(), height, block.name, block.at)
-            for height, block in ((entry.height, entry.block) for entry in entries)
-            if block.name in core.people.by_word
+            BlockSeen(block.id.hex(), block.parent.hex(), entry.height, block.name, block.at, ties)
+            for entry, ties in entries
+            if (block := entry.block).name in core.people.by_word
         )
 
     marks = core.shown
-    chain, lost = seen(marks.last(BLOCKS_MAX)), seen(_stale_blocks(marks.tree))
+    chain = seen((entry, False) for entry in marks.last(BLOCKS_MAX))
+    lost = seen(_side_blocks(marks.tree))
     return core.statistics(now), ChainSeen(chain), LostSeen(lost)
 
 
-def _stale_blocks(tree: BlockTree[TextBlock]) -> Iterable[Entry[TextBlock]]:
-    """The blocks of the last branches beside the chain. Of two that overlap, the longer one."""
+def _side_blocks(tree: BlockTree[TextBlock]) -> Iterable[tuple[Entry[TextBlock], bool]]:
+    """The blocks of the last branches beside the chain, and whether their branch ties with it.
+
+    Of two branches that overlap, the longer one.
+    """
     lowest = tree.height - BLOCKS_MAX
 
     def is_lost(entry: Entry[TextBlock]) -> bool:
         return entry.height > lowest and not tree.on_best(entry)
 
     branches = [list(takewhile(is_lost, branch(leaf))) for leaf in reversed(tree.leaves())]
-    by_height: dict[int, Entry[TextBlock]] = {}
+    by_height: dict[int, tuple[Entry[TextBlock], bool]] = {}
     for entries in sorted(branches, key=len, reverse=True):
-        if not any(entry.height in by_height for entry in entries):
-            by_height |= {entry.height: entry for entry in entries}
+        if entries and not any(entry.height in by_height for entry in entries):
+            ties = tree.tip is not None and entries[0].chainwork >= tree.tip.chainwork
+            by_height |= {entry.height: (entry, ties) for entry in entries}
     return by_height.values()

@@ -174,8 +174,8 @@ class ContestPart(Part):
 
 def _block_rows(seen: tuple[BlockSeen, ...], *, best: bool) -> dict[str, Block]:
     return {
-        block.id: Block(block.id, block.parent, block.height, block.finder, block.at, best=best)
-        for block in seen[-BLOCKS_MAX:]
+        row.id: Block(row.id, row.parent, row.height, row.finder, row.at, best, undecided=row.ties)
+        for row in seen[-BLOCKS_MAX:]
     }
 
 

@@ -16,8 +16,8 @@ export function strip({ store, colours }) {
   const root = html("ol", { class: "strip", "aria-label": "The last blocks, the newest first" });
 
   /** @param {Row} block @param {boolean} isFirst of its branch */
-  function make({ best, height }, isFirst) {
-    const label = best ? String(height) : isFirst ? "↳ stale" : "stale";
+  function make({ best, height, undecided }, isFirst) {
+    const label = best ? String(height) : `${isFirst ? "↳ " : ""}${undecided ? "undecided" : "stale"}`;
     return html(best ? "p" : "del", {}, html("span", {}, label), html("b"));
   }
 
@@ -35,7 +35,7 @@ export function strip({ store, colours }) {
         sync(
           item,
           beside.has(block.height) ? [block, /** @type {Row} */ (beside.get(block.height))] : [block],
-          ({ id }) => id,
+          ({ id, undecided }) => `${id} ${undecided}`,
           (each) => make(each, !lost.has(each.parent)),
           (box, { miner }) => {
             put(box, { class: colours.of(miner) });
