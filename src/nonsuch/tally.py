@@ -22,6 +22,9 @@ from nonsuch.reporting import Fact
 COUNT_VARIABLE = "NONSUCH_COUNT_HASHES"
 """`nonsuch up` sets this environment variable for the nodes whose counts it wants."""
 
+STORED_VARIABLE = "NONSUCH_REPORT_STORED"
+"""`nonsuch up` sets this one, so that its page begins with what the nodes have on their disks."""
+
 REPORT_SECONDS = 0.5
 """Time between two reports while a search runs."""
 

@@ -193,6 +193,7 @@ async def test_a_recording_has_each_event_once_and_no_pause(tmp_path: Path) -> N
     fleet = await started(hear=heard.append, recordings=tmp_path)
     await fleet.step()
     await post(fleet, "/api/recording", on=True)
+    first = fleet.recordings._recorder.observations  # These have the state at its beginning.
     heard.clear()
     fleet.advance(100)
     await fleet.replay(0.0, None, None)
@@ -203,7 +204,7 @@ async def test_a_recording_has_each_event_once_and_no_pause(tmp_path: Path) -> N
     assert not shown(fleet)["nodes"]["node-1"]["cut"]
     await fleet.close()
     recording = read_recording(fleet.recording())
-    recorded = [recording[number] for number in range(len(fleet.members), len(recording))]
+    recorded = [recording[number] for number in range(first, len(recording))]
     assert msgspec.json.encode(recorded) == msgspec.json.encode(heard)
 
 

@@ -4,6 +4,8 @@ The dashboard runs in the process of its node. It gets every fact that the node 
 node once a second for what it does not log (`nonsuch.web.node_reports`). It cannot stop nodes or
 cut links, as that of `nonsuch up` can: the other nodes belong to other people. With `--control` it
 can give the node work.
+
+A node of `nonsuch up` is asked in the same way, but only for what it has stored (`Page.stored`).
 """
 
 from __future__ import annotations
@@ -30,6 +32,7 @@ from nonsuch.reporting import Fact
 from nonsuch.support.text.addresses import THIS_MACHINE, HostPort, is_loopback, own_host
 from nonsuch.support.text.quantities import parse_number
 from nonsuch.web.fleet import Fleet, ProcessStarted
+from nonsuch.web.node_reports import BlockStored
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.rows import About
 
@@ -85,8 +88,10 @@ class Page(NamedTuple):
     is_open: bool = False
     link_has_token: bool = False
     is_optional: bool = False
+    stored: Callable[[], Iterable[object]] = tuple
+    """Returns what the node has on its disk, as facts. `nonsuch up` gets these too."""
     look: Callable[[float], Iterable[object]] = lambda _now: ()
-    """Returns what the node knows at a time of the event loop, as facts."""
+    """Returns what else the node knows at a time of the event loop, as facts."""
     public: Callable[[object], Iterable[object]] | None = None
     """Returns what readers without the token may know of a fact, as facts; by default all."""
     fleet: Callable[[About, HostPort], Fleet] = lambda about, _address: Fleet(about)
@@ -152,20 +157,26 @@ class NodeDashboard:
                     self._log(ControlServed(f"{served.url}?token={page.token}"))
             else:
                 self._server.announce(served)
-            await self._poll_node()
+            clock = asyncio.get_running_loop().time
+            await poll(lambda: [*page.stored(), *page.look(clock())], self.add_to_feed)
         finally:
             await served.close()
 
-    async def _poll_node(self) -> None:
-        """Observe what the node knows whenever that has changed."""
-        clock = asyncio.get_running_loop().time
-        latest: dict[type, object] = {}
-        while True:
-            for fact in self._page.look(clock()):
-                if latest.get(type(fact)) != fact:
-                    latest[type(fact)] = fact
-                    self.add_to_feed(fact)
-            await asyncio.sleep(POLL_SECONDS)
+
+async def poll(ask: Callable[[], Iterable[object]], observe: Logger) -> None:
+    """Observe what a node knows whenever that has changed, until cancelled."""
+    latest: dict[type, object] = {}
+    while True:
+        for fact in ask():
+            if latest.get(type(fact)) != fact:
+                latest[type(fact)] = fact
+                observe(fact)
+        await asyncio.sleep(POLL_SECONDS)
+
+
+def at_start(facts: Iterator[object]) -> Callable[[], Iterator[object]]:
+    """A `Page.stored` for a node that logs all later changes: only its first call has facts."""
+    return lambda: facts
 
 
 class ChainView:
@@ -177,6 +188,16 @@ class ChainView:
 
     def __init__(self) -> None:
         self._shown: dict[bytes, tuple[bool, bool]] = {}
+
+    def stored[B: Block](
+        self, tree: BlockTree[B], content: Callable[[B, int], BlockContent]
+    ) -> Iterator[object]:
+        """Like the first call of `new`, but each block is marked as one from before the page."""
+        if tree.height <= 0:
+            return  # A new peer has the genesis too.
+        for entry in dict.fromkeys(_latest_entries(tree)):
+            yield BlockStored(entry.block.id.hex(), entry.height, entry.block.parent.hex())
+        yield from self.new(tree, content)
 
     def new[B: Block](
         self, tree: BlockTree[B], content: Callable[[B, int], BlockContent] | None = None

@@ -42,7 +42,7 @@ from nonsuch.support.system.durable_files import state_folder
 from nonsuch.support.system.open_files import files_advice, open_files_max
 from nonsuch.support.system.quoting import join
 from nonsuch.support.text.addresses import HostPort
-from nonsuch.tally import COUNT_VARIABLE
+from nonsuch.tally import COUNT_VARIABLE, STORED_VARIABLE
 
 if TYPE_CHECKING:
     from nonsuch.cli.node_dashboard import Page
@@ -142,12 +142,15 @@ class Service:
                 raise LocalError("this node has no metrics: leave out --metrics")
             self._jobs.append(serve_metrics(watching.metrics, statistics, log, report))
         if page is not None:
-            from nonsuch.cli.node_dashboard import open_dashboard  # Miners start sooner without it.
+            from nonsuch.cli import node_dashboard  # Miners start sooner without it.
 
             host = (datagrams or listeners[0]).host
-            if dashboard := open_dashboard(watching, page, host, log):
+            if dashboard := node_dashboard.open_dashboard(watching, page, host, log):
                 self.observe, counted = dashboard.log, dashboard.add_to_feed
                 self._jobs.insert(0, dashboard.serve)
+            elif os.environ.get(STORED_VARIABLE):
+                to_fleet = fact_logger(json=True, verbose=True)
+                self._jobs.insert(0, lambda _: node_dashboard.poll(page.stored, to_fleet))
         if line is not None:
             self._jobs.append(display_job(line, live_line))
         self._open_engine = searching.own_engine if searching else lambda: nullcontext(engine)

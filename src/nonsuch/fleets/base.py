@@ -449,6 +449,7 @@ class ControlledFleet(Fleet, ABC):
                 yield fleet.ProcessFrozen(member.name)
         if self._loss:
             yield fleet.LossSet(self._loss)
+        yield from map(fleet.ProcessReady, sorted(self.running))
 
     async def _emit_message_counts(self) -> None:
         """Report the messages between nodes from now on, while they are shown or recorded."""

@@ -33,7 +33,7 @@ from nonsuch.support.subprocesses.interpreters import command_of
 from nonsuch.support.system.processes import describe_exit
 from nonsuch.support.system.timers import timeout
 from nonsuch.support.text.program_name import program
-from nonsuch.tally import COUNT_VARIABLE, HashesCounted
+from nonsuch.tally import COUNT_VARIABLE, STORED_VARIABLE, HashesCounted
 from nonsuch.web.observations import LINE, Observation, event_name, observed_line
 from nonsuch.web.rows import About
 
@@ -177,6 +177,7 @@ class ProcessFleet(ControlledFleet):
         self.host = host
         self._variables = {TOKEN_VARIABLE: host.token}  # Other users can read a command line.
         self._variables[OFFER_VARIABLE] = "1" * host.is_owners
+        self._variables[STORED_VARIABLE] = "1" * shown
         self.threads = "--threads", str(host.threads)
         self.target = ""
         self.total_rate = self.rate = 0.0

@@ -20,8 +20,8 @@ from nonsuch.web.recording import Recorder
 class Recordings:
     """Records all observations of a feed. `paths` are the files of all recordings so far.
 
-    Each recording starts with `state_facts()`, so that its replay is complete. `emit` gets
-    a fact if a recording fails, and `show` gets whether one is running.
+    Each recording starts with `state_facts()` and the picture's work, so that its replay is
+    complete. `emit` gets a fact if a recording fails, and `show` gets whether one is running.
     """
 
     def __init__(
@@ -42,7 +42,8 @@ class Recordings:
         """Record to this file, or to a new one in the folder. Raises `LocalError` if that fails."""
         if self._recorder is not None:
             raise LocalError(f"a recording to {self._recorder.path} is running already")
-        about, now = self._feed.picture.about, self._feed.at
+        picture = self._feed.present or self._feed.picture
+        about, now = picture.about, self._feed.at
         name = f"nonsuch-{about.network}-{time.strftime('%Y-%m-%d-%H%M%S')}.recording"
         path = (path or self._folder / name).absolute()
         recorder = Recorder(
@@ -50,6 +51,8 @@ class Recordings:
         )
         for fact in self._state_facts():
             recorder.add(observed_fact(fact, "", now))
+        for observation in picture.part.stored(now):
+            recorder.add(observation)
         self._recorder, self._feed.listener = recorder, recorder.add
         self.paths.append(path)
         self._show(True)

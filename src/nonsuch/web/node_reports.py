@@ -4,6 +4,9 @@ The dashboard of `nonsuch up` gets the facts of every node. The dashboard of a s
 that node's facts, which do not say everything: a peer logs no heartbeats. So the dashboard also
 asks the node for its view, once a second. A pool answers with its statistics, other nodes with the
 facts of this module.
+
+A page also begins with what a node has stored, and a recording with what the page shows
+(`Part.stored`). Both report that with the same facts, such as `BlockStored`, which are not news.
 """
 
 from __future__ import annotations
@@ -15,6 +18,19 @@ import msgspec
 
 SEEN_MAX = 500
 """Nodes in one report. A peer or gossip miner knows fewer; of more agents, the first are shown."""
+
+
+class BlockStored(msgspec.Struct, frozen=True):
+    """A block from before the page or the recording began.
+
+    Only a recording knows its `miner`, and the number of nodes that have `seen` it.
+    """
+
+    block: str
+    height: int
+    parent: str
+    miner: str = ""
+    seen: int = 0
 
 
 class NodeSeen(msgspec.Struct, frozen=True):

@@ -200,6 +200,8 @@ class Block(msgspec.Struct):
     If it has transactions, `data` has one on each line, and `own` the indices of the user's.
     `fields` has what else a node has reported of it, and `payments` the id of each line's payment.
 
+    A `stored` block is older than the picture, and counts in no share and no propagation time.
+
     In the history of a study, `secret` says that its finder has not sent it yet, and `sent` is when
     a block that was secret was sent.
     """
@@ -221,6 +223,7 @@ class Block(msgspec.Struct):
     fields: dict[str, str] = {}
     payments: tuple[str, ...] = ()
     undecided: bool = False
+    stored: bool = False
 
 
 class BlockTotals(msgspec.Struct):

@@ -20,14 +20,15 @@ whatever nodes report.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import islice
 
 from nonsuch.chain.facts import BlockAccepted, BlockContent, BlockMined, Reorganised, Restored
 from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.support.basics.word_lists import join_with_and
 from nonsuch.support.text.formatting import plural
-from nonsuch.web.observations import Observation
+from nonsuch.web.node_reports import BlockStored
+from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.pictures.board import NODES_MAX, Board, Part
 from nonsuch.web.pictures.event_sentences import NAMED_MAX
 from nonsuch.web.pictures.tree_svg import tree_svg
@@ -99,7 +100,35 @@ class ChainPart(Part):
     def _member_rows(self) -> list[Node]:
         return [row for row in self._board.nodes.rows.values() if row.role != "client"]
 
+    def stored(self, now: float) -> Iterator[Observation]:
+        """See `Part`."""
+        for row in self.blocks.rows.values():
+            ids = row.id, row.height, row.parent
+            yield observed_fact(BlockStored(*ids, row.miner, row.seen), "", row.at)
+            if row.nonce is not None:
+                content = BlockContent(*ids, int(row.nonce), row.data, fields={**row.fields})
+                yield observed_fact(content, "", row.at)
+        for node in self._member_rows():
+            if node.tip and node.height is not None:
+                yield observed_fact(
+                    self._tip_fact(node.name, node.tip, node.height), node.name, now
+                )
+
+    def _tip_fact(self, node: str, tip: str, height: int) -> object:
+        return BlockAccepted(tip, height, row.parent if (row := self.blocks.get(tip)) else "")
+
     # Facts of nodes.
+
+    def _on_block_stored(self, now: Observation, fact: BlockStored) -> None:
+        row = self._ensure_block_row(now, fact.block, fact.height)
+        if row is None or row.parent:  # In `nonsuch up` the picture outlives a node.
+            return
+        if row.best:  # It was known as a tip, and has been counted.
+            self._toggle_on_best_chain(row)
+        row.stored, row.parent, row.miner = True, fact.parent, fact.miner
+        row.seen, row.t50, row.t90 = max(row.seen, fact.seen), None, None
+        self._first_children[row.parent] = row.id
+        self._have_tips_moved = True
 
     def _on_block_mined(self, now: Observation, fact: BlockMined) -> None:
         node = self._board.node(now.node)
@@ -107,7 +136,7 @@ class ChainPart(Part):
         row = self._update_block_row(now, fact)
         if row is not None and not row.miner:
             row.miner = now.node
-            if row.best and row.height > 0:
+            if row.best and row.height > 0 and not row.stored:
                 node.kept += 1
                 self._has_best_changed = True
         self._move_tip(now, fact.block, fact.height)
@@ -163,6 +192,8 @@ class ChainPart(Part):
             if isinstance(block, BlockContent) and not row.fields:
                 fields = islice(block.fields.items(), FIELDS_MAX)
                 row.fields = {name: str(value)[:DATA_CHARACTERS_MAX] for name, value in fields}
+                if row.stored and isinstance(unix := block.fields.get("timestamp"), int):
+                    row.at = min(row.at, max(0, unix))
         return row
 
     def _ensure_block_row(self, now: Observation, name: str, height: int) -> Block | None:
@@ -212,11 +243,11 @@ class ChainPart(Part):
     def _add_block_holder(self, now: Observation, row: Block) -> None:
         """Note that a node has this block, and how far the block has spread."""
         holders = self._holders[row.id]
-        if now.node in holders:
+        if now.node in holders or not now.node:
             return
         holders.add(now.node)
-        row.seen = len(holders)
-        if self._board.about.row.reporter:
+        row.seen = max(row.seen, len(holders))
+        if self._board.about.row.reporter or row.stored:
             return  # One node alone does not know how far a block has spread.
         everybody = self._board.nodes.rows.values()
         nodes = sum(node.role != "client" and node.state not in GONE for node in everybody)
@@ -334,8 +365,8 @@ class ChainPart(Part):
         change = 1 if row.best else -1
         self.blocks.touch(row.id)
         self.totals.change().stale -= change
-        if row.height == 0:
-            return  # The first block has no competitors, so it does not count for the shares.
+        if row.height == 0 or row.stored:
+            return  # These count in no share. The first block has no competitors.
         self._has_best_changed = True
         self._best_count += change
         miner = self._board.nodes.get(row.miner)

@@ -20,7 +20,7 @@ from nonsuch.cli.input_lines import read_texts
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import Logger, add_nonce_text
-from nonsuch.cli.node_dashboard import ChainView, Page
+from nonsuch.cli.node_dashboard import ChainView, Page, at_start
 from nonsuch.cli.node_options import ListenerSearchOptions, ListenOptions, TokenDashboardOptions
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import errors, output, printable, printable_json
@@ -197,6 +197,8 @@ def peer(
         look=lambda _now: _dashboard_reports(core, chain_view),
         fleet=_SinglePeerFleet,
     )
+    if isinstance(core, Peer):
+        page = page._replace(stored=at_start(_stored_blocks(core, chain_view)))
     if control and not watching.token:
         page = page._replace(token=random_token(), link_has_token=True)
     listener = Listener(listening.host, port, protocol.server_wire, write_bytes_max=WRITE_BYTES_MAX)
@@ -282,6 +284,10 @@ class _SinglePeerFleet(Fleet):
             raise self.unsupported(f"send a transaction to {name}")
         await submit_transaction(sender, text, *self._address)
         return f"The peer accepted the transaction. A block has {BLOCK_TRANSACTIONS}."
+
+
+def _stored_blocks(core: Peer, chain: ChainView) -> Iterator[object]:
+    yield from chain.stored(core.ledger.tree, core.ledger.rule.content_of)
 
 
 def _dashboard_reports(core: Peer | DialectPeer, chain: ChainView) -> Iterator[object]:

@@ -8,6 +8,7 @@ they are those that clients have given to this peer.
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice
 
@@ -23,7 +24,7 @@ from nonsuch.networks.peer.web.transaction_trails import MEMPOOL, Trail
 from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.support.text.formatting import plural
 from nonsuch.web.fleet import SENDER
-from nonsuch.web.observations import Observation
+from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.pictures.board import NODES_MAX, Board
 from nonsuch.web.pictures.chain import HEIGHT_MAX, ChainPart
 from nonsuch.web.pictures.event_sentences import Again, general
@@ -71,6 +72,17 @@ class PeerPart(ChainPart):
     def _running_peers(self) -> set[str]:
         nodes = self._board.nodes.rows
         return {name for name in self.mempools.rows.keys() & nodes if nodes[name].state not in GONE}
+
+    def stored(self, now: float) -> Iterator[Observation]:
+        """See `Part`."""
+        for row in self.balances.rows.values():
+            yield observed_fact(facts.Balances(row.coins), row.node, now)
+        yield from super().stored(now)
+
+    def _tip_fact(self, node: str, tip: str, height: int) -> object:
+        waiting = row.waiting if (row := self.mempools.get(node)) else 0
+        work = self._chainwork.get(node, 0)
+        return facts.TipMoved(tip, height, waiting, work, self._smaller_id_wins)
 
     # Downloads.
 

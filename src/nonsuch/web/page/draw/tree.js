@@ -498,5 +498,8 @@ function wordsOf(block, state, store) {
   const seen = `known to ${plural(block.seen ?? 0, "node")}`;
   const kept = block.sent == null ? "" : ` It was secret for ${seconds(block.sent - block.at)}.`;
   const secret = block.secret ? " It is secret." : kept;
-  return `Height ${block.height}, ${chain}: mined${who} at ${moment(block.at, store.about, 3)}, ${seen}.${sidesOf(block, store)}${secret}${spread}`;
+  // Of a block from a disk, the page knows only the timestamp, or that it is older than the page.
+  const isOld = block.stored && !block.miner;
+  const when = `${isOld && !block.fields?.timestamp ? "before" : "at"} ${moment(block.at, store.about, isOld ? 0 : 3)}`;
+  return `Height ${block.height}, ${chain}: mined${who} ${when}, ${seen}.${sidesOf(block, store)}${secret}${spread}`;
 }
