@@ -233,6 +233,13 @@ class JobFinished(_OfJob, frozen=True):
     label: str = ""
 
 
+class AnswerStored(reporting.Fact, frozen=True):
+    """A job had its answer before a dashboard or a recording began."""
+
+    question: JobContinued
+    answer: JobFinished
+
+
 class JobEnded(_OfJob, frozen=True):
     """A job was withdrawn, by this `client` at this `address` if they are known.
 

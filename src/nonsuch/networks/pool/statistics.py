@@ -145,6 +145,8 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
     rates: dict[str, float] = {}
     more_after: int = 0
     is_cut_off: Annotated[bool, Gauge("1 if a relay does not reach the top pool, else 0")] = False
+    answers_restored: int = 0
+    """Answers that the journal had at the start."""
 
     @property
     def outage(self) -> str:

@@ -259,6 +259,7 @@ class ClientJobs:
             self.finished.remember(gone)
         for closed in replay.closed.values():
             self.finished.keep(closed, pool.next_order())
+        pool.counts["restored"] = len(self.finished.kept)
         for saved in replay.open.values():
             if not saved.opened.stays:
                 pool.replace(JOB_SUBJECT + saved.opened.job, None)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 
 from nonsuch.core import BaseCore
@@ -54,6 +54,9 @@ CATCHES_SECONDS = 30.0
 """Miners are caught *again and again* if the pool catches this many in this time. Our miner waits
 at most 5 s before it reconnects."""
 
+ANSWERS_SHOWN = 50
+"""Answers from the journal with which a dashboard begins: as many as its table lists."""
+
 MESSAGE_CHARACTERS_MAX = 200
 """How much of a job's message is shown to people."""
 
@@ -93,13 +96,33 @@ def format_target(puzzle: Puzzle, target: Target | None) -> str:
     return f"a {'reversed ' * puzzle.backwards}hash {bounds}"
 
 
+def _puzzle_of(closed: JobClosed) -> Puzzle | None:
+    try:
+        return closed.opened.puzzle.puzzle()
+    except LocalError:  # A later release has written the record, or the function is missing now.
+        return None
+
+
+def stored_answers(kept: Mapping[str, JobClosed]) -> Iterator[facts.AnswerStored]:
+    """The latest answers, for a dashboard. With a slow function, they come without the hash."""
+    for closed in deque(kept.values(), ANSWERS_SHOWN):
+        job, puzzle, digest = finished_statistics(closed), _puzzle_of(closed), ""
+        if puzzle and job.nonce is not None and not puzzle.function.is_slow:
+            digest = puzzle.prove(job.nonce).hexdigest
+        function = job.function if closed.opened.puzzle.function else ""
+        options = function, job.wanted, job.owner, job.count, job.priority
+        done = ((job.first, job.first + job.done),)
+        answer = job.nonce, job.done, job.seconds, digest, job.characters, len(closed.more)
+        yield facts.AnswerStored(
+            facts.JobContinued(job.job, job.first, job.last, job.text, "", done, *options),
+            facts.JobFinished(job.job, *answer),
+        )
+
+
 def finished_statistics(closed: JobClosed) -> JobStatistics:
     """The entry in the pool's statistics for an answer that waits for the user that asks."""
     opened, status = closed.opened, closed.status
-    try:
-        puzzle = opened.puzzle.puzzle()
-    except LocalError:  # A later release has written the record, or the function is missing now.
-        puzzle = Puzzle(opened.puzzle.prefix)
+    puzzle = _puzzle_of(closed) or Puzzle(opened.puzzle.prefix)
     target = opened.target and target_of(opened.target, int.from_bytes(opened.puzzle.origin))
     return JobStatistics(
         job=opened.job,

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import math
 from collections import deque
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.pool.facts import BRIEF_WAITS, Answered
+from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.web.rows import Job, JobState, Shard
 from nonsuch.networks.pool.web.shard_map import ShardMap
 from nonsuch.web.tables import Table, whole
@@ -63,7 +64,9 @@ class WatchedJob:
         self.latest: deque[Searched] = deque()
         self.latest_nonces = 0
         self.best = 0
-        self.answered: Answered | None = None
+        self.answered: facts.Answered | None = None
+        self.improved: facts.BestImproved | None = None
+        self.finished: facts.JobFinished | None = None
 
     @property
     def over(self) -> bool:
@@ -88,7 +91,7 @@ class WatchedJob:
     def explain(self, why: str) -> None:
         """Set the pool's reason why no miner searches it now; empty if one does."""
         self.row.why = why
-        if why and why not in BRIEF_WAITS:
+        if why and why not in facts.BRIEF_WAITS:
             self.forget_rate()
 
     def is_waiting(self, *, has_miners: bool) -> bool:
@@ -106,6 +109,20 @@ class WatchedJob:
             self.row.found = whole(found)
         self.row.expected = expected if 0 < expected < math.inf else 0.0
         self.show_map()
+
+    def stored(self) -> Iterator[object]:
+        """The facts with which a pool would restore it. It would not restore a cancelled job."""
+        row, done = self.row, tuple((part.start, part.stop) for part in self.ranges)
+        wanted = facts.HIGHEST if row.highest else row.wanted
+        search = int(row.first), int(row.last), row.message, self.preset, done, row.function, wanted
+        options = row.owner, int(row.count), int(row.priority), row.paused
+        question = facts.JobContinued(row.job, *search, *options)
+        if self.finished:
+            yield facts.AnswerStored(question, self.finished)
+        elif not self.over:
+            yield question
+            yield facts.ProofsCounted(row.job, int(row.found or 0), row.expected)
+            yield from filter(None, [self.improved])
 
     # The shard map.
 
