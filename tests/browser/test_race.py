@@ -94,7 +94,7 @@ def test_the_ledger_has_the_columns_of_its_file(stage: Stage, visit: Visit) -> N
     stage.tell(STARTED + 21, race())
     page = visit()
     ledger = page.get_by_role("group", name="Ledger")
-    expect(ledger.get_by_role("columnheader")).to_have_count(7)
+    expect(ledger.get_by_role("columnheader")).to_have_count(1 + 7)  # The number is first.
     expect(ledger.locator("tbody tr").first).to_contain_text("Alice pays Bob 5")
     expect(ledger.locator("tbody tr").first).to_contain_text("13.8 ms14:13:21.00014:13:21.014")
     # All of it fits.

@@ -151,6 +151,13 @@ class LedgerUpdated(reporting.Fact, frozen=True):
     entry: Entry
 
 
+class LedgerStored(reporting.Fact, frozen=True):
+    """For a dashboard: the ledger has this many `entries`, and ends with the `latest` ones."""
+
+    entries: int
+    latest: tuple[Entry, ...]
+
+
 class RaceLost(_Race, frozen=True):
     """The node has found the nonce, but another node already won."""
 

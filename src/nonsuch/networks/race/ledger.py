@@ -34,6 +34,9 @@ from nonsuch.work.presets import race
 
 TIME_FORMAT = "%Y-%m-%d %H:%M:%S.%f"
 
+TEXT_CHARACTERS_MAX = 200
+"""Characters of a text to show. Longer texts are distinguished by their hash."""
+
 POSTING_SECONDS = 0.03
 """Time for a node that has finished earlier to post its claim. It needs less than a millisecond,
 but a busy system may stop it for some time slices."""
@@ -99,6 +102,21 @@ class Ledger:
         """Add an entry. Raises `LocalError` if it is invalid."""
         self._indices.setdefault(_validate_entry(entry, len(self) + 1), []).append(len(self))
         self.entries.append(entry)
+
+
+def shown_entry(entry: Mapping[str, object]) -> Entry:
+    """An entry for a dashboard. Other programs may leave out keys, or give them other types."""
+    texts = ("node", "transaction_data", "hash", "start_time", "end_time")
+    node, text, digest, start, end = (shortened_text(str(entry.get(key, ""))) for key in texts)
+    nonce, seconds = entry.get("nonce"), entry.get("time_taken")
+    nonce = nonce if type(nonce) is int and 0 <= nonce < 2**63 else 0
+    return Entry(node, text, nonce, digest, seconds if type(seconds) is float else 0.0, start, end)
+
+
+def shortened_text(text: str) -> str:
+    """A text as it is shown: long ones are cut, with a part of their hash."""
+    shown = text[:TEXT_CHARACTERS_MAX].encode(errors="replace").decode()
+    return shown if len(text) <= TEXT_CHARACTERS_MAX else f"{shown}… {key_of(text).hex()[:8]}"
 
 
 def has_own_hash(entry: Mapping[str, object]) -> bool:

@@ -21,9 +21,9 @@ import msgspec
 from nonsuch.cli.logs import Logger
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
+from nonsuch.networks.race.facts import LedgerStored, LedgerUsable
 from nonsuch.networks.race.facts import LedgerUnusable as LedgerUnusable
-from nonsuch.networks.race.facts import LedgerUsable
-from nonsuch.networks.race.ledger import POSTING_SECONDS
+from nonsuch.networks.race.ledger import POSTING_SECONDS, shown_entry
 from nonsuch.networks.race.ledger_requests import Overfull, ServedLedger, asker_of
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.messages import Asked, Claim, Question
@@ -38,6 +38,9 @@ RETRY_SECONDS = 1.0
 
 SERVED_MAX = 256
 """Questions that are answered under one lock; then other processes get a turn."""
+
+ENTRIES_SHOWN = 100
+"""Entries with which a dashboard begins. With the longest texts, they fit into one fact."""
 
 
 class LedgerOwner:
@@ -59,6 +62,7 @@ class LedgerOwner:
         self._posted: dict[Question | Asked, Path] = {}
         self._outage = ""
         self._node: Node | None = None
+        self._latest: tuple[int, list[dict[str, object]]] = 0, []
         try:
             self._serve_under_lock(self._ledger.begin_turn(0))
             self._ledger.finish_turn()
@@ -68,6 +72,11 @@ class LedgerOwner:
                 advice = "its folder is not writable, so name another ledger with --ledger FILE"
                 raise LocalError(f"{error}; {advice}") from None
             raise
+
+    def stored(self) -> list[LedgerStored]:
+        """The end of the ledger when it was last locked; see `Page.stored`."""
+        count, latest = self._latest
+        return [LedgerStored(count, tuple(map(shown_entry, latest)))]
 
     def enqueue(self, message: object) -> None:
         """Take a question that the core has sent to `LOCAL`."""
@@ -152,6 +161,7 @@ class LedgerOwner:
                 raise LocalError(f"{self._name}: {error}") from None
             for entry in added:
                 entries.append(entry)
+        self._latest = len(entries), entries[-ENTRIES_SHOWN:]
 
     def close(self) -> None:
         """Close the file when the thread has finished."""

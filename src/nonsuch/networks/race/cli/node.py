@@ -148,11 +148,11 @@ def node(
     core = RaceNode(settings, serving.new_rng(), serving.origin_seconds())
     emit = _delay_start_fact(log, lambda: keeper is not None or bool(core.races.history.joined))
     jobs: list[Job] = [serving.send_time]
-    local = None
+    local, page = None, Page("race", name, "race", f"Race node {name}", token)
     if keeper is None:
         owner = LedgerOwner(ledger, lambda fact: service.observe(fact))
         jobs.append(owner.serve)
-        local = owner.enqueue
+        local, page = owner.enqueue, page._replace(stored=owner.stored)
     if keep_at is not None:
         keeper_settings = KeeperSettings(name=name, difficulty=difficulty, token=token)
         listener = _keeper_listener(keep_at, access.server_tls(tls_cert, tls_key))
@@ -164,7 +164,7 @@ def node(
         *jobs,
         watching=watching,
         statistics=core.statistics,
-        page=Page("race", name, "race", f"Race node {name}", token),
+        page=page,
         started=lambda running: emit(NodeStarted(name, running.addresses[0][1])),
         listeners=[Listener(listening.host, port, TextWire)],
         dial=dial,
@@ -224,7 +224,7 @@ def _keeper_service(
         owner.serve,
         watching=watching,
         statistics=lambda _now: core.statistics(),
-        page=page,
+        page=page and page._replace(stored=owner.stored),
         listeners=[listener],
         local=owner.enqueue,
     )

@@ -7,19 +7,19 @@ lane is moved if that was wrong, for example because the node was restarted and 
 
 from __future__ import annotations
 
-import hashlib
 from collections import deque
+from collections.abc import Iterator
 from typing import ClassVar
 
 import msgspec
 
 from nonsuch.networks.race import facts
-from nonsuch.networks.race.ledger import Entry
+from nonsuch.networks.race.ledger import Entry, shortened_text
 from nonsuch.networks.race.web.rows import Lane, LaneState, Race, RaceTotals
 from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.support.text.formatting import plural
 from nonsuch.tally import HashesCounted, prefix_key
-from nonsuch.web.observations import Observation
+from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.event_sentences import Again
 from nonsuch.web.rows import NodeState, Weight
@@ -37,9 +37,6 @@ COUNTED_MAX = 10_000
 
 WAITING_MAX = 1_000
 """Transactions of one text that may wait at one node. The node itself has the same limit."""
-
-TEXT_CHARACTERS_MAX = 200
-"""Characters of a text to show. Longer texts are distinguished by their hash."""
 
 _ENDED: frozenset[LaneState] = frozenset({"won", "lost", "stopped"})
 
@@ -69,7 +66,9 @@ class RacePart(Part):
         """See `Part`."""
         won = [race.winner for race in self.races.rows.values() if race.winner]
         if not self.totals.row.races:
-            return "No race yet: a transaction starts one."
+            entries = self.totals.row.entries
+            stored = f"The ledger has {entries:,} {'entry' if entries == 1 else 'entries'}. "
+            return f"{stored * bool(entries)}No race yet: a transaction starts one."
         last = f"{won[-1]} won the last" if won else "none is won yet"
         return f"{plural(self.totals.row.races, 'race')}; {last}."
 
@@ -80,6 +79,18 @@ class RacePart(Part):
             if lane is not None and lane.state == "searching":
                 lane.halted = (lane.halted or at) if state in ("dead", "frozen") else None
                 self.races.touch(key)
+
+    def stored(self, now: float) -> Iterator[Observation]:
+        """See `Part`."""
+        count, latest = self.totals.row.entries, deque[Entry]()
+        while entry := self.ledger.get(str(count - len(latest))):
+            latest.appendleft(entry)
+        yield observed_fact(facts.LedgerStored(count, tuple(latest)), "", now)
+        for race in self.races.rows.values():
+            for node, lane in race.lanes.items():
+                if lane.state == "searching" and lane.started is not None:
+                    started = facts.PowStarted(race.text, race.k, lane.started)
+                    yield observed_fact(started, node, race.at)
 
     # Facts of nodes about themselves.
 
@@ -154,6 +165,8 @@ class RacePart(Part):
         if guessed is not None:
             lane.received, lane.is_late = lane.received or guessed.received, guessed.is_late
         lane.started = fact.at
+        if lane.received is not None:  # Old recordings have the time of the log line instead.
+            lane.received = min(lane.received, fact.at)
         if lane.state not in _ENDED:
             lane.state = "searching"
         self._searches[now.node, _search_key(fact.text)] = _race_key(fact.text, fact.number)
@@ -234,12 +247,31 @@ class RacePart(Part):
     def _on_ledger_updated(self, now: Observation, fact: facts.LedgerUpdated) -> None:
         self._add_entry(fact.entry)
 
+    def _on_ledger_stored(self, now: Observation, fact: facts.LedgerStored) -> None:
+        """The file decides which number an entry has."""
+        last = self.ledger.get(str(fact.entries))
+        if fact.entries < self.totals.row.entries and fact.latest[-1:] == (last,):
+            return  # This node has not seen the newest entries yet.
+        first = fact.entries + 1 - len(fact.latest)
+        rows = {key: row for key, row in self.ledger.rows.items() if int(key) < first}
+        rows |= {str(number): entry for number, entry in enumerate(fact.latest, first)}
+        self.ledger.replace(dict(deque(rows.items(), LEDGER_MAX)))
+        total = self.totals.change()
+        total.entries, total.is_numbered = fact.entries, True
+
     def _add_entry(self, entry: Entry) -> None:
-        self.totals.change().entries += 1
-        self.ledger.append(entry)
+        """A winner's entry gets the next number, unless a report of the file has come first."""
+        rows = self.ledger.rows.values() if self.totals.row.is_numbered else ()
+        if not any((row.hash, row.end_time) == (entry.hash, entry.end_time) for row in rows):
+            total = self.totals.change()
+            total.entries += 1
+            text = shortened_text(entry.transaction_data)
+            self.ledger.put(
+                str(total.entries), msgspec.structs.replace(entry, transaction_data=text)
+            )
 
     def _arrival_counter(self, node: str, text: str) -> _Arrivals:
-        key = node, _shortened_text(text)
+        key = node, shortened_text(text)
         self._arrivals[key] = count = self._arrivals.get(key) or _Arrivals()
         return count
 
@@ -247,7 +279,7 @@ class RacePart(Part):
         key = _race_key(text, number)
         race = self.races.get(key)
         if race is None:
-            race = Race(_shortened_text(text), number, now.at, lanes={})
+            race = Race(shortened_text(text), number, now.at, lanes={})
             self.totals.change().races += 1
         self.races.put(key, race)
         return race
@@ -280,19 +312,11 @@ class RacePart(Part):
 
 
 def _race_key(text: str, number: int) -> str:
-    return f"{_shortened_text(text)}#{number}"
+    return f"{shortened_text(text)}#{number}"
 
 
 def _search_key(text: str) -> str:
     return prefix_key(race_puzzle(text.encode(errors="replace")).prefix)
-
-
-def _shortened_text(text: str) -> str:
-    """A text as it is shown: long ones are cut, with a part of their hash."""
-    if len(text) <= TEXT_CHARACTERS_MAX:
-        return text
-    digest = hashlib.sha256(text.encode(errors="surrogatepass")).hexdigest()
-    return f"{text[:TEXT_CHARACTERS_MAX]}… {digest[:8]}"
 
 
 def _quoted_excerpt(text: str) -> str:

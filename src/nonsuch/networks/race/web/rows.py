@@ -41,7 +41,11 @@ class Race(msgspec.Struct):
 
 
 class RaceTotals(msgspec.Struct):
-    """Counts over all races and ledger entries, including those without a row."""
+    """Counts over all races and ledger entries, including those without a row.
+
+    If the ledger `is_numbered`, a node has read its file, and the key of each row is its number.
+    """
 
     races: int = 0
     entries: int = 0
+    is_numbered: bool = False

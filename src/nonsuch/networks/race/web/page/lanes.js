@@ -25,7 +25,8 @@ export function racePicture(page) {
 
   /** @param {Row[]} races the newest first */
   function show(races) {
-    const known = races.length ? races : [...store.table("ledger").values()].reverse().map(raceOf);
+    const entries = entriesOf(store).map(([, entry]) => raceOf(entry));
+    const known = races.length ? races : entries;
     const race = known[0];
     const won = known.filter((one) => one.winner).slice(0, USUAL_RACES);
     const length = Math.max(1, 2 * (median(won.map(mostHashes)) ?? 0), ROOM * mostHashes(race));
@@ -47,11 +48,11 @@ export function racePicture(page) {
       item.style.setProperty("--to", (Number(lane?.hashes ?? 0) / length).toFixed(4));
       const words = lane ? wordsOf(lane) : behind.includes(name) ? "is behind" : "";
       say(item.children[2], state === "won" ? "★ won" : trouble || words);
-      say(item.children[3], plural(winsOf(store, races, name), "win"));
+      say(item.children[3], plural(Math.max(winsOf(store, races, name), winsOf(store, entries, name)), "win"));
     });
     const more = others ? ` The picture has no room for ${plural(others, "more node")}.` : "";
     say(rest, (behind.length ? BEHIND : "A bar shows how many hashes its node has tried.") + more);
-    winner.show(won[0]);
+    winner.show(store.totals("race").is_numbered ? entries[0] : (won[0] ?? entries[0]));
   }
 
   return { root, show };
@@ -83,9 +84,7 @@ function winnerCard({ store, colours }) {
     /** @param {Row | undefined} race */
     show(race) {
       const { entries = 0 } = store.totals("race");
-      // A single node counts only the entries that it has written.
-      const isPart = store.table("nodes").get(store.about.reporter)?.role === "race";
-      say(title, entries && !isPart ? `The ledger's entry ${count(entries)}` : "The ledger's last entry");
+      say(title, entries && isNumbered(store) ? `The ledger's entry ${count(entries)}` : "The ledger's last entry");
       put(name, { class: race ? colours.of(race.winner) : null });
       sayCut(name, race ? `★ ${race.winner}` : "–");
       sayCut(text, race ? `won “${race.text}”` : "No winner yet.");
@@ -103,6 +102,13 @@ function noRace(about) {
     return `No race yet. A transaction starts one, and one is sent every ${round(about.traffic_seconds)}.`;
   return mayAct(about) ? "No race yet. Send a transaction: the form is below." : "No race yet.";
 }
+
+/** The ledger's entries with their keys, the newest first. @param {Store} store */
+export const entriesOf = (store) => [...store.table("ledger")].sort(([left], [right]) => Number(right) - Number(left));
+
+/** A single node without the file counts only the entries that it has written. @param {Store} store */
+export const isNumbered = (store) =>
+  store.totals("race").is_numbered || store.table("nodes").get(store.about.reporter)?.role !== "race";
 
 /** What a keeper knows of a race: its entry in the ledger. @param {Row} entry @returns {Row} */
 const raceOf = ({ transaction_data: text, node: winner, nonce, hash, time_taken }) => ({

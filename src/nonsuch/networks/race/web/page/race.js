@@ -7,7 +7,7 @@ import { byName, count, plural, rate, seconds, zeroDigits } from "nonsuch/format
 import { paced } from "nonsuch/frames.js";
 import { moment } from "nonsuch/moment.js";
 import { transaction } from "nonsuch/draw/transaction.js";
-import { racePicture, spent, wordsOf } from "./lanes.js";
+import { entriesOf, isNumbered, racePicture, spent, wordsOf } from "./lanes.js";
 
 const DRAWN_SECONDS = 0.1; // sorting a thousand nodes in each frame takes too long
 const SHOWN = 6;
@@ -69,7 +69,7 @@ function timeTables({ store }) {
   };
 }
 
-/** The ledger's columns are those of its file. @param {import("nonsuch/views.js").Page} page */
+/** The ledger's columns are the number of the entry, and those of its file. @param {import("nonsuch/views.js").Page} page */
 function ledgerTable({ store }) {
   const box = html("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "Ledger" });
   const root = panel("Ledger", box);
@@ -96,15 +96,17 @@ function ledgerTable({ store }) {
     /** @param {import("nonsuch/store.js").Changes} changes */
     draw: (changes) => {
       if (!changes.any("ledger")) return;
-      const rows = [...store.table("ledger")].reverse();
+      const numbered = isNumbered(store);
+      /** @type {Row[]} */
+      const rows = entriesOf(store).map(([entry, row]) => (numbered ? { entry, ...row } : row));
       root.hidden = !rows.length;
-      const names = head(rows.map(([, row]) => row));
+      const names = head(rows);
       if (body)
         sync(
           body,
           rows,
-          ([key]) => key,
-          ([, row]) =>
+          (row) => `${row.entry} ${row.hash} ${row.end_time}`,
+          (row) =>
             html(
               "tr",
               {},
@@ -115,7 +117,7 @@ function ledgerTable({ store }) {
   };
 }
 
-const NUMBERS = new Set(["nonce", "time_taken"]);
+const NUMBERS = new Set(["entry", "nonce", "time_taken"]);
 
 /** What people compare of each; all of it where they point. @type {Record<string, (value: any) => string>} */
 const WORDS = {
