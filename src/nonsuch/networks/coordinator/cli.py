@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+from collections.abc import Iterator
 from functools import partial
 from typing import Annotated, cast
 
@@ -15,7 +16,7 @@ from nonsuch.cli.daily_cost import ChainSize, report_daily_cost
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import Logger, fact_logger
-from nonsuch.cli.node_dashboard import Page
+from nonsuch.cli.node_dashboard import Page, at_start
 from nonsuch.cli.node_options import (
     ListenOptions,
     SearchOptions,
@@ -35,6 +36,7 @@ from nonsuch.networks.coordinator.header import STOCK_TARGET
 from nonsuch.networks.coordinator.ledger import HeaderLedger
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings, RetargetName
 from nonsuch.networks.coordinator.statistics import CoordinatorStatistics
+from nonsuch.networks.coordinator.web.rows import Round, RoundsStored
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.protocols import service_detection
 from nonsuch.support.text.addresses import HostPort, host_of, own_host
@@ -123,6 +125,7 @@ def coordinator(
         settings.name,
         "coordinator",
         f"Coordinator on {socket.gethostname()}",
+        stored=at_start(_stored_rounds(core)),
         look=lambda now: [_dashboard_agents(core.statistics(now))],
     )
     jobs: list[Job] = [serving.send_time]
@@ -229,6 +232,16 @@ async def _run_agents(count: int, log: Logger, node: Node, *, logs_headers: bool
         await asyncio.Event().wait()
     finally:
         await children.close()
+
+
+def _stored_rounds(core: Coordinator) -> Iterator[RoundsStored]:
+    """The latest blocks, for the dashboard. The timestamp of each says when its round began."""
+    blocks, rounds = core.ledger.latest, []
+    for height, block in enumerate(blocks, core.ledger.height + 1 - len(blocks)):
+        row = Round(height, "", block.timestamp, nonce=block.header.nonce, hash=block.id.hex())
+        row.show_header(block.header)
+        rounds.append(row)
+    yield RoundsStored(tuple(rounds), len(core.sessions))
 
 
 def _dashboard_agents(now: CoordinatorStatistics) -> NodesSeen:

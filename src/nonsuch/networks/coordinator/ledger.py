@@ -31,6 +31,9 @@ from nonsuch.work.target import Target
 RECENT_BLOCKS = 4096
 """Latest blocks whose ids the ledger keeps: 17 s at 235 blocks a second, in about one megabyte."""
 
+LATEST_BLOCKS = 40
+"""Latest blocks that the ledger keeps whole, for a dashboard: as many as its table lists."""
+
 
 class HeaderLedger:
     """A chain, and what its next block must be. Raises `LocalError` for invalid settings."""
@@ -42,6 +45,8 @@ class HeaderLedger:
         """The height of the tip; -1 if there is no block."""
         self.work = 0
         """The expected number of hashes for the whole chain."""
+        self.latest: deque[HeaderBlock] = deque(maxlen=LATEST_BLOCKS)
+        """The latest blocks; the tip is last."""
         self._settings = settings
         self._ancestors: dict[int, HeaderBlock] = {}
         self._recent_ids: deque[bytes] = deque()
@@ -58,6 +63,7 @@ class HeaderLedger:
         self._validate_header(block.header)
         self.tip, self.height, self.work = block.id, self.height + 1, self.work + self.target.work
         self._timestamps.append(block.timestamp)
+        self.latest.append(block)
         if not self.height:
             self._rule = _retarget_rule(self._settings, block.timestamp)
         # A rule asks only for the tip, and for the first block of the tip's period.

@@ -9,16 +9,17 @@ agent has the name of its host, without the port of its connection.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import suppress
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.coordinator import facts
 from nonsuch.networks.coordinator.header import Header
-from nonsuch.networks.coordinator.web.rows import Agent, Round, RoundTotals
+from nonsuch.networks.coordinator.web.rows import Agent, Round, RoundsStored, RoundTotals
 from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.support.text.addresses import host_of
 from nonsuch.support.text.formatting import plural
-from nonsuch.web.observations import Observation
+from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.event_sentences import general
 from nonsuch.web.rows import NodeState
@@ -59,7 +60,8 @@ class CoordinatorPart(Part):
         total = self.totals.row
         agents = f"{plural(total.agents, 'agent')} connected"
         if not total.solved:
-            return f"{self.no_block()} {agents}."
+            chain = self.no_block() if self._height < 0 else f"Height {self._height:,}."
+            return f"{chain} {agents}."
         return f"{plural(total.solved, 'block')} solved; {agents}, {total.stale:,} stale answers."
 
     def state_changed(self, name: str, state: NodeState, at: float) -> None:
@@ -68,7 +70,21 @@ class CoordinatorPart(Part):
         if row is not None and row.role == "coordinator" and state in ("dead", "starting"):
             self.totals.change().agents = 0
 
+    def stored(self, now: float) -> Iterator[Observation]:
+        """See `Part`."""
+        rounds = tuple(self.rounds.rows.values())
+        yield observed_fact(RoundsStored(rounds, self.totals.row.agents), "", now)
+
     # Facts of the coordinator.
+
+    def _on_rounds_stored(self, now: Observation, fact: RoundsStored) -> None:
+        self.totals.change().agents = fact.agents
+        for row in fact.rounds[-ROUNDS_MAX:]:
+            known = self.rounds.get(str(row.height))
+            if known is None or not known.hash:
+                self.rounds.put(str(row.height), row)
+            if row.hash:
+                self._height = max(self._height, row.height)
 
     def _on_restored(self, now: Observation, fact: facts.Restored) -> None:
         self._set_tip(now, fact.tip, fact.height)
@@ -86,7 +102,7 @@ class CoordinatorPart(Part):
         if row is None:
             self._start_round(now, self._height + 1, "")
         else:
-            row.sent += 1
+            row.sent = max(row.sent, fact.agents)  # An agent may have got this header before.
         self._board.notify_count(now, self._agent_name(fact.agent), " joined", fact.agents)
 
     def _on_agent_left(self, now: Observation, fact: facts.AgentLeft) -> None:
@@ -118,9 +134,7 @@ class CoordinatorPart(Part):
         row.winner, row.solved = name, now.at
         row.nonce, row.hash = whole(fact.nonce), fact.block
         with suppress(ValueError, LocalError):  # Old recordings have no header.
-            header = Header(bytes.fromhex(fact.header))
-            row.header, row.root = header.parent.hex(), header.root.hex()
-            row.timestamp, row.target = header.timestamp, header.threshold.hex()
+            row.show_header(Header(bytes.fromhex(fact.header)))
         self._start_round(now, fact.height + 1, fact.block)
         self._count_win(name)
         self._board.travel(now, name, "", "block")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from nonsuch.networks.coordinator.header import Header
 from nonsuch.web.tables import Whole
 
 
@@ -11,7 +12,8 @@ class Round(msgspec.Struct):
     """The search for the block at one height, and the agent that found it.
 
     `header` is the hash of its parent. `root`, `timestamp` and `target` are fields of the block.
-    `sent` counts the agents that got a header for it; in a long round, each gets several.
+    `sent` counts the agents that got a header for it; in a long round, each gets several. A round
+    from the journal has a `hash`, but neither a `winner` nor counts.
     """
 
     height: int
@@ -28,6 +30,18 @@ class Round(msgspec.Struct):
     root: str = ""
     timestamp: int | None = None
     target: str = ""
+
+    def show_header(self, header: Header) -> None:
+        """Set the fields of the block."""
+        self.header, self.root = header.parent.hex(), header.root.hex()
+        self.timestamp, self.target = header.timestamp, header.threshold.hex()
+
+
+class RoundsStored(msgspec.Struct, frozen=True):
+    """A fact: the rounds from before a page or a recording began, and the connected agents."""
+
+    rounds: tuple[Round, ...]
+    agents: int
 
 
 class Agent(msgspec.Struct):

@@ -9,7 +9,7 @@ import { program } from "nonsuch/program.js";
 import { linear, ticks } from "nonsuch/scale.js";
 import { bars, figures, plot } from "nonsuch/draw/plot.js";
 import { node } from "nonsuch/draw/words.js";
-import { roundPicture } from "./round.js";
+import { isSolved, roundPicture } from "./round.js";
 
 const MARGIN = { top: 10, right: 12, bottom: 24, left: 58 };
 const HEIGHT = 170;
@@ -138,14 +138,13 @@ function roundTable({ store, colours }) {
 
   /** @param {HTMLTableRowElement} line @param {Row} round */
   function update(line, round) {
+    const isStored = round.hash && !round.winner; // The journal has only the block.
+    const winner = round.winner || (isStored ? "–" : "waiting");
     const texts = [
       round.height,
       moment(round.at, store.about),
       shortId(round.header),
-      round.sent,
-      round.answers,
-      round.stale,
-      round.refused,
+      ...[round.sent, round.answers, round.stale, round.refused].map((number) => (isStored ? "–" : number)),
       null,
       seconds(took(round)),
       round.nonce == null ? "–" : count(round.nonce),
@@ -154,10 +153,9 @@ function roundTable({ store, colours }) {
     texts.forEach((text, index) => {
       const cell = line.cells[index];
       if (text !== null) say(cell, String(text ?? "–"));
-      else if (cell.textContent !== (round.winner || "waiting"))
-        cell.replaceChildren(round.winner ? node(colours, round.winner) : "waiting");
+      else if (cell.textContent !== winner) cell.replaceChildren(round.winner ? node(colours, winner) : winner);
     });
-    put(line, { class: round.winner ? null : "open" });
+    put(line, { class: isSolved(round) ? null : "open" });
     put(line.cells[6], { class: round.refused ? "number wrong" : "number" });
   }
 

@@ -42,15 +42,15 @@ export function roundPicture(page) {
 
   /** @param {Row[]} rounds the oldest first */
   function show(rounds) {
-    const solved = rounds.filter((round) => round.winner).slice(-BLOCKS_MAX).reverse();
+    const solved = rounds.filter(isSolved).slice(-BLOCKS_MAX).reverse();
     sync(blocks, solved, (round) => `${round.height} ${round.hash}`, (round) => newBlock(round, open), (block, round) => {
       put(block, { class: colours.of(round.winner) });
-      sayCut(block.children[1], round.winner);
+      sayCut(block.children[1], round.winner ?? "");
     });
     say(none, solved.length ? "" : noBlock(store.about));
     showOpened();
     const last = rounds.at(-1);
-    say(height, last ? count(last.height + (last.winner ? 1 : 0)) : "–");
+    say(height, last ? count(last.height + (isSolved(last) ? 1 : 0)) : "–");
     put(height, { class: sizeOf(last?.height) });
     const hub = [...store.table("nodes").values()].find((node) => node.role === store.about.hub);
     const trouble = troubleOf(hub);
@@ -89,6 +89,9 @@ export function roundPicture(page) {
   return { root, show };
 }
 
+/** A round from the journal has no winner. @param {Row} round */
+export const isSolved = (round) => Boolean(round.winner || round.hash);
+
 /** More than four digits fit a block only in smaller type. @param {number} height */
 const sizeOf = (height) => (height > 9_999 ? "long" : null);
 
@@ -110,7 +113,7 @@ function newBlock({ height, hash, at, solved }, open) {
     html("b", { class: sizeOf(height) }, count(height)),
     html("span"),
     html("code", {}, html("span", { class: "zeros" }, zeros), rest),
-    html("small", {}, `after ${seconds(solved - at)}`),
+    html("small", {}, solved == null ? "from disk" : `after ${seconds(solved - at)}`),
     html("button", { type: "button", "aria-label": `Open block ${count(height)}`, click: () => open(hash) }),
   );
 }
