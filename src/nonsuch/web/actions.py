@@ -34,12 +34,16 @@ UPTO_MAX = 2**64 - 2
 PAUSED = "The simulation is paused: click “Step” or “Play” to go on."
 
 Number = Annotated[float, Meta(ge=-sys.float_info.max, le=sys.float_info.max)]
-Text = Annotated[str, Meta(min_length=1, max_length=MESSAGE_BYTES_MAX)]
+Text = Annotated[str, Meta(min_length=1, extra_json_schema={"maxLength": MESSAGE_BYTES_MAX})]
 Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARACTERS_MAX)]
 
 
 class BadRequest(LocalError):
     """A request lacks a field of its action, or has an invalid one."""
+
+
+class OverLimit(BadRequest):
+    """A field is too long or too large. The request's JSON is right, so it gets no advice."""
 
 
 class InThePast(LocalError):
@@ -57,7 +61,9 @@ class ApiRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             if isinstance(value, str):
                 check_text(value, name)
                 if (length := len(value.encode())) > MESSAGE_BYTES_MAX:
-                    raise BadRequest(f"{name}: at most {MESSAGE_BYTES_MAX:,} bytes, not {length:,}")
+                    raise OverLimit(
+                        f"{name} has {length:,} bytes: shorten it to at most {MESSAGE_BYTES_MAX:,}."
+                    )
 
 
 class OnNode(ApiRequest, frozen=True):
@@ -184,6 +190,7 @@ _STATUSES: dict[type[BaseException], HTTPStatus] = {
     JobOver: HTTPStatus.CONFLICT,
     InThePast: HTTPStatus.CONFLICT,
     BadRequest: HTTPStatus.UNPROCESSABLE_ENTITY,
+    OverLimit: HTTPStatus.UNPROCESSABLE_ENTITY,
     TooManyClients: HTTPStatus.SERVICE_UNAVAILABLE,
 }
 
@@ -229,6 +236,8 @@ async def perform(fleet: Fleet, path: str, body: bytes, *, control: bool) -> str
 def _parse_request(kind: type[ApiRequest], node: re.Match[str] | None, body: bytes) -> ApiRequest:
     try:
         return _convert_to_request(node.groupdict() if node else _parse_json_body(body), kind)
+    except OverLimit:
+        raise
     except LocalError as error:
         raise BadRequest(f"{error}.{'' if node else _expected_fields_text(kind)}") from None
 
@@ -248,10 +257,11 @@ _REWRITES = {
     r"Object missing required field `(\w+)`": r"\1 is missing",
     r"(?s)Object contains unknown field `(.{0,80}).*`": r"There is no field \1",
     r"Expected `object`, got .*": "The body is JSON, but not an object",
-    r"Expected `\w+` <= (\S+?)(?:\.0)? - at `\$\.(\w+)`": r"\2: it should be at most \1",
     r"(?s)(.{0,120}).* - at `\$\.(\w+)`": r"\2: \1",
 }
 """The messages of msgspec, and the same with the field first."""
+
+_TOO_LARGE = re.compile(r"Expected `\w+` <= (\S+?)(?:\.0)? - at `\$\.(\w+)`")
 
 
 def _convert_to_request(fields: object, kind: type[ApiRequest]) -> ApiRequest:
@@ -260,6 +270,10 @@ def _convert_to_request(fields: object, kind: type[ApiRequest]) -> ApiRequest:
     except UnicodeEncodeError:
         raise BadRequest("The body has half of a surrogate pair") from None
     except msgspec.ValidationError as error:
+        if isinstance(error.__cause__, OverLimit):  # msgspec wraps what `__post_init__` raises.
+            raise error.__cause__ from None
+        if limit := _TOO_LARGE.fullmatch(str(error)):
+            raise OverLimit(limit.expand(r"\2: it should be at most \1.")) from None
         matches = ((re.fullmatch(theirs, str(error)), ours) for theirs, ours in _REWRITES.items())
         text = next((match.expand(ours) for match, ours in matches if match), str(error))
         raise BadRequest(text) from None

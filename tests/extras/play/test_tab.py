@@ -64,7 +64,7 @@ async def test_buttons_get_the_answers_and_refusals_of_the_server(page):
     assert (await page.post("/api/nodes/node-9/kill"))[0] == 404
     assert (await page.post("/api/reorganise"))[0] == 409
     status, text = await page.post("/api/loss", '{"share": 2}')
-    assert (status, text.partition(" Send")[0]) == (422, "share: it should be at most 1.")
+    assert (status, text) == (422, "share: it should be at most 1.")
     assert page.picture()["nodes"]["node-1"]["state"] == "dead"
 
 

@@ -15,7 +15,7 @@ from msgspec import Meta
 from nonsuch.errors import LocalError, UnknownJob, shown
 from nonsuch.networks.pool.client import SHORT_JOB_BYTES, Client, request_of
 from nonsuch.networks.pool.messages import Schedule, Submit, Withdraw
-from nonsuch.web.actions import UPTO_MAX, Action, ApiRequest, BadRequest, Name, Text
+from nonsuch.web.actions import UPTO_MAX, Action, ApiRequest, Name, OverLimit, Text
 from nonsuch.web.fleet import Fleet, JobOver
 from nonsuch.work.questions import Subject
 from nonsuch.work.target import ZERO_DIGITS_MAX, Target
@@ -53,7 +53,7 @@ class NewTargetJob(ApiRequest, frozen=True):
 
 def _validate_last_nonce(upto: int) -> None:
     if upto > UPTO_MAX:  # msgspec has no bounds above 2**63.
-        raise BadRequest(f"upto: at most {UPTO_MAX:,}, not {shown(upto)}")
+        raise OverLimit(f"upto: it should be at most {UPTO_MAX:,}, not {shown(upto)}.")
 
 
 class OnJob(ApiRequest, frozen=True):
