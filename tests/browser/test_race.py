@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import expect
 
+from nonsuch.networks.race.facts import TransactionLate
 from tests.browser.conftest import Visit
-from tests.browser.pictures import STARTED, race
+from tests.browser.pictures import STARTED, race, told
 from tests.browser.stage import Stage
 
 
@@ -70,6 +71,29 @@ def test_times_have_microseconds(stage: Stage, visit: Visit) -> None:
     won = page.locator("details", has_text="Alice pays Bob 4")
     won.get_by_text("node-2 won").click()
     expect(won.locator("tbody tr").first).to_contain_text("14:13:20.000310")
+
+
+def test_a_phone_shows_all_times(stage: Stage, visit: Visit) -> None:
+    stage.tell(STARTED + 21, race())
+    won = visit(width=390).locator("details", has_text="Alice pays Bob 4")
+    won.get_by_text("node-2 won").click()
+    won.evaluate("details => details.scrollIntoView()")
+    for cell in won.locator("tbody tr").first.locator("td").all():
+        expect(cell).to_be_in_viewport(ratio=0.99)
+
+
+def test_a_phone_can_show_the_whole_advice_for_a_late_text(stage: Stage, visit: Visit) -> None:
+    late = TransactionLate("Alice pays Bob 5", "", 2, "node-1", STARTED)
+    sentence = f"node-2 got '{late.text}' too late: {late.explanation}"
+    stage.tell(STARTED + 21, race() | {"told": told((21, "node-2", sentence, "bad"))})
+    page = visit(width=390, anew=True)
+    is_cut = "text => text.scrollHeight > text.clientHeight + 8"
+    page.get_by_role("button", name="More").click()
+    assert not page.get_by_role("log").evaluate(is_cut)
+    page.get_by_role("button", name="Less").click()
+    assert page.get_by_role("log").evaluate(is_cut)
+    stage.seek(STARTED + 21, race() | {"told": told((21, "node-2", "node-2 won.", "good"))})
+    expect(page.get_by_role("button", name="More")).to_be_hidden()
 
 
 def test_a_loser_stops_when_the_winner_is_known(stage: Stage, visit: Visit) -> None:

@@ -57,8 +57,11 @@ def test_from_the_form_to_a_block_back_to_the_mempool_and_to_another_block(chrom
         ]
         expect(page.locator(".block .star", has_text="★").first).to_be_visible()
 
+        page.set_viewport_size({"width": 390, "height": 768})
+        own.evaluate("item => item.scrollIntoView()")
         own.get_by_role("button", name="Open block").click()
         opened = page.get_by_role("region", name="The opened block")
+        expect(opened.locator("code").first).to_be_in_viewport(ratio=1)
         block_id = page.locator(".block.selected").get_attribute("data-id")
         expect(opened.locator("code").first).to_have_text(block_id)
         assert block_id.startswith("00")

@@ -21,6 +21,7 @@ const [ROUTINE, NOTABLE, MAJOR, ASKED] = [0, 1, 2, 3];
 const STAYS_SECONDS = [3, 7, 10];
 const GROWS_SECONDS = 1; // for this time, an important sentence still gets more nodes or a consequence
 const NEW_SECONDS = 12; // after this time, a sentence loses its colour and shows its age
+const CUT_PIXELS = 8; // less than a line, and more than tall letters stick out
 
 /** @type {Record<string, string>} a cross would look like a button that closes the sentence */
 const MARKS = { good: "✓", bad: "!", fault: "!" };
@@ -70,7 +71,14 @@ export function news({ store }, root) {
   const mark = html("span", { class: "mark", "aria-hidden": "true" });
   const [main, rest, age] = [html("b"), html("span"), html("span", { class: "age" })];
   const text = html("p", { class: "text", role: "log", "aria-atomic": "true" }, main, rest);
-  root.append(mark, text, age);
+  let isWhole = false;
+  const more = html("button", { type: "button", class: "plain", hidden: true }, "More");
+  more.addEventListener("click", () => {
+    isWhole = !isWhole;
+    say(more, isWhole ? "Less" : "More");
+    show();
+  });
+  root.append(mark, text, age, more);
   let choice = new Choice();
 
   const clock = () => performance.now() / 1000;
@@ -108,7 +116,7 @@ export function news({ store }, root) {
   function write(row, look, when) {
     const sentence = whole(row.last || row.text);
     const [, before = sentence, after = ""] = /^((?:[^']|'[^']*')+?:)( .+)$/s.exec(sentence) ?? [];
-    put(root, { class: `news kind-${row.kind} ${look}` });
+    put(root, { class: `news kind-${row.kind} ${look}`, "data-whole": isWhole });
     put(text, { title: sentence });
     // The detail gets at least a quarter of the width.
     const detail = after ? Math.max(before.length / 2.7, Math.min(after.length / 3, 30)) : 0;
@@ -117,6 +125,7 @@ export function news({ store }, root) {
     say(main, before);
     say(rest, after);
     say(age, when);
+    put(more, { hidden: !isWhole && text.scrollHeight < text.clientHeight + CUT_PIXELS });
   }
 
   setInterval(show, READABLE_SECONDS * 1000);

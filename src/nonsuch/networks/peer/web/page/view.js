@@ -44,7 +44,10 @@ export default {
 function draw(page, root) {
   const { store } = page;
   const forest = tree(page, { ...known(store), empty: () => awaited(store) });
-  const own = ownTransactions(page, forest.select);
+  const own = ownTransactions(page, (block) => {
+    forest.select(block);
+    forest.root.scrollIntoView({ block: "nearest" }); // the block opens below the tree
+  });
   const waiting = mempools(page);
   const coins = wallets(page);
   root.append(html("div", { class: "following" }, own.form, own.root, coins.root, waiting.root));
