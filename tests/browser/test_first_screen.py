@@ -114,6 +114,7 @@ def test_one_click_kills_a_node_and_the_same_button_restarts_it(stage: Stage, vi
         STARTED + 34, {"nodes": {"miner-2": {**tables["nodes"]["miner-2"], "state": "dead"}}}
     )
     expect(page.get_by_role("button", name="Restart miner-2")).to_be_focused()
+    expect(page.locator(":focus")).to_be_enabled()
     page.keyboard.press("Enter")
     assert stage.next_asked() == ("/api/nodes/miner-2/restart", {})
 

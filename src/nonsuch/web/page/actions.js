@@ -1,11 +1,12 @@
 // @ts-check
 /**
- * Sends the requests of buttons and forms, and shows the answer. Errors stay until they are closed;
- * other answers disappear after some seconds.
+ * Sends the requests of buttons and forms, and shows the answer. An error stays until it is closed
+ * or the next request begins; other answers disappear after some seconds.
  */
 
 import { html } from "./dom.js";
 import { isolated } from "./format.js";
+import { isPressLow, restButton, watchPresses } from "./presses.js";
 import { server } from "./server.js";
 
 const SHOWN_SECONDS = 6;
@@ -17,6 +18,7 @@ const SHOWN_SECONDS = 6;
  */
 export function actions(box) {
   let timer = 0;
+  watchPresses();
 
   /** @param {string} text @param {boolean} good */
   function show(text, good) {
@@ -27,13 +29,16 @@ export function actions(box) {
       words,
       html("button", { type: "button", class: "plain", click: hide }, "Close"),
     );
-    box.className = good ? "answer" : "answer bad";
+    box.className = `answer${good ? "" : " bad"}${isPressLow() ? " high" : ""}`;
     box.hidden = false;
     if (good) timer = window.setTimeout(hide, SHOWN_SECONDS * 1000);
   }
 
   return async (path, body = {}, quiet = false) => {
-    const { text, good } = await send(path, body);
+    box.hidden = true; // or an old refusal would seem to answer this request
+    const request = send(path, body);
+    restButton(request);
+    const { text, good } = await request;
     if (text && !(good && quiet)) show(text, good);
     return good;
   };

@@ -53,6 +53,12 @@ export function say(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
+/** Refuse a field's value with this text; "" accepts it. A browser would close its message if it were set again.
+ * @param {HTMLInputElement} input @param {string} text */
+export function complain(input, text) {
+  if (input.validationMessage !== text) input.setCustomValidity(text);
+}
+
 /** An address or a key, in letters that are small enough for one line of the box. @param {string} text */
 export function line(text) {
   const element = html("b", { class: "line" }, text);

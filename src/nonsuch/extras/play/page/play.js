@@ -11,6 +11,7 @@
  */
 
 import { html, put, say } from "nonsuch/dom.js";
+import { restButton, watchPresses } from "nonsuch/presses.js";
 import { theme } from "nonsuch/theme.js";
 import { editor } from "./editor.js";
 import { Python } from "./python.js";
@@ -263,7 +264,9 @@ element("settings").addEventListener("submit", (event) => {
   if (edits) start();
 });
 element("start").addEventListener("click", start);
+watchPresses();
 stop.addEventListener("click", () => {
+  restButton();
   const resumes = stop.textContent === "Continue";
   const canResume = !starting && addressed().kind === "network";
   offerStop(resumes ? "Stop" : canResume ? "Continue" : "");

@@ -47,6 +47,7 @@ export function openedBlock(open, store) {
     if (state === shown) return; // new elements would end a selection of text
     shown = state;
     const link = html("button", { type: "button", class: "plain", hidden: !hasParent, click: () => open(parent ?? "") }, "Open");
+    link.toggleAttribute("data-repeats"); // quick clicks walk along the chain
     list.replaceChildren(...entry(HASH.test(id) ? "Hash" : "Id", digits(id)));
     if (parent) list.append(...entry("Parent", digits(parent, false), link));
     list.append(...entries({ nonce, ...fields }));

@@ -1,19 +1,31 @@
 // @ts-check
 /** The form for a transaction, in networks that have them. Without a text, it sends its example. */
 
-import { html } from "../dom.js";
+import { complain, html } from "../dom.js";
+import { count } from "../format.js";
+
+const TEXT_BYTES_MAX = 65_536; // as in `nonsuch.web.actions`
+
+/** Why a text is too long; "" if it is not. With `maxlength`, a browser would cut it in silence.
+ * @param {string} noun @param {string} text @param {number} [charactersMax] in place of the limit in bytes */
+export function lengthFault(noun, text, charactersMax) {
+  const [length, most, unit] = charactersMax
+    ? [[...text].length, charactersMax, "characters"]
+    : [new TextEncoder().encode(text).length, TEXT_BYTES_MAX, "bytes"];
+  return length > most ? `The ${noun} has ${count(length)} ${unit}. Shorten it to at most ${count(most)}.` : "";
+}
 
 /**
  * @param {import("../views.js").Page} page
- * @param {{fields?: Node[], send?: (text: string) => Promise<boolean>}} [more] further fields, and the
- *   request that uses them
+ * @param {{fields?: Node[], send?: (text: string) => Promise<boolean>, charactersMax?: number}} [more]
+ *   further fields, the request that uses them, and the network's own limit
  */
-export function transaction({ act }, { fields = [], send = (text) => act("/api/transactions", { text }) } = {}) {
+export function transaction({ act }, { fields = [], send = (text) => act("/api/transactions", { text }), charactersMax } = {}) {
   const text = html("input", {
     name: "text",
-    maxlength: 65536,
     placeholder: "Alice pays Bob 5",
     autocomplete: "off",
+    input: () => complain(text, lengthFault("transaction", text.value, charactersMax)),
   });
   const form = html(
     "form",
@@ -24,7 +36,8 @@ export function transaction({ act }, { fields = [], send = (text) => act("/api/t
   );
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
-    if (await send(text.value || text.placeholder)) text.value = "";
+    const typed = text.value;
+    if ((await send(typed || text.placeholder)) && text.value === typed) text.value = "";
   });
   return form;
 }

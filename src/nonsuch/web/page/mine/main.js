@@ -11,6 +11,7 @@ import { put, say } from "../dom.js";
 import { figures } from "../draw/plot.js";
 import { hash } from "../draw/words.js";
 import { amount, isolated, percent, plural, rate } from "../format.js";
+import { restButton, watchPresses } from "../presses.js";
 import { stored } from "../stored.js";
 import { theme } from "../theme.js";
 import { screen } from "./awake.js";
@@ -180,8 +181,10 @@ function showPart() {
   put(part, { "aria-valuetext": `${part.value} %` });
 }
 
+watchPresses();
 form.addEventListener("submit", (event) => {
   event.preventDefault();
+  restButton();
   if (isStarted) stop();
   else start();
 });

@@ -39,17 +39,26 @@ function named(made, name) {
   return made;
 }
 
+/** Whether the element with the focus has its own use for this key. @param {KeyboardEvent} event */
+function isForFocus({ target, key, defaultPrevented }) {
+  const widgets = `input, select, textarea, dialog, [popover], .scroll${key === " " ? ", button, summary" : ""}`;
+  return defaultPrevented || /** @type {Element} */ (target).closest(widgets) !== null;
+}
+
 /** @type {import("../views.js").Part} */
 export function replay({ store, act, ask }, root) {
   const back = button("Last fork or fault", "Go to the moment before the last fork or fault", () => jump(-1));
-  const play = button("Pause", "", () => send({ paused: !store.about.paused }));
+  const toggle = () => send({ paused: !store.about.paused });
+  const play = button("Pause", "", toggle);
   const step = button("Step", "Go to the next event, and pause", () => send({}, "/api/replay/step"));
   const now = html(
     "button",
     { type: "button", title: "Return to the present", click: () => send({ at: PRESENT }) },
     "Now",
   );
-  const slider = html("input", { type: "range", min: 0, step: 0.01, input: moved, keydown: pressed });
+  for (const one of [back, step, now]) put(one, { "data-repeats": true });
+  const slider = html("input", { type: "range", min: 0, step: 0.01, input: moved });
+  addEventListener("keydown", pressed);
   const marks = html("div", { class: "marks", "aria-hidden": "true" }); // keys and a button reach them too
   const first = html("span", { class: "first" });
   const [current, total] = [html("span"), html("span", { class: "total" })];
@@ -71,10 +80,10 @@ export function replay({ store, act, ask }, root) {
   const time = (at, digits) => elapsed(at - (store.about.started ?? 0), digits);
 
   /** @param {object} body */
-  function send(body, path = "/api/replay") {
+  async function send(body, path = "/api/replay") {
     clearTimeout(timer);
     [timer, held] = [0, -Infinity];
-    act(path, body, true);
+    if (!(await act(path, body, true))) showState(); // the list shows a speed that was refused
   }
 
   // The slider.
@@ -95,22 +104,25 @@ export function replay({ store, act, ask }, root) {
 
   /** @param {KeyboardEvent} event */
   function pressed(event) {
-    /** @param {number} way */
-    const shift = (way) => () => {
-      const seconds = Math.max(Number(slider.step), Number(slider.max) * ARROW_SHARE);
-      slider.value = String(Number(slider.value) + way * seconds);
+    /** @param {number} to */
+    const move = (to) => {
+      slider.value = String(to);
       moved();
     };
+    const seconds = Math.max(Number(slider.step), Number(slider.max) * ARROW_SHARE);
     /** @type {Record<string, () => void>} */
     const keys = {
-      ArrowLeft: shift(-1),
-      ArrowRight: shift(1),
+      ArrowLeft: () => move(Number(slider.value) - seconds),
+      ArrowRight: () => move(Number(slider.value) + seconds),
       PageUp: () => jump(-1),
       PageDown: () => jump(1),
-      " ": () => play.click(),
+      Home: () => move(0),
+      End: () => move(Number(slider.max)),
+      " ": () => event.repeat || toggle(),
       ".": () => step.click(),
     };
-    if (!keys[event.key] || event.ctrlKey || event.metaKey || event.altKey) return;
+    if (root.hidden || !keys[event.key] || event.ctrlKey || event.metaKey || event.altKey) return;
+    if (event.target !== slider && isForFocus(event)) return;
     event.preventDefault();
     keys[event.key]();
   }

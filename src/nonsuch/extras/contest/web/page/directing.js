@@ -14,10 +14,8 @@ export function directing({ store, act, ask }) {
   let isAllowed = false;
   /** @param {string} to @param {object} [more] */
   const send = (to, more = {}) => act("/api/contest", { to, person: "", ...more });
-  /** A double click counts once, or it would leave out a task.
-   * @param {string} text @param {() => void} click */
-  const button = (text, click) =>
-    html("button", { type: "button", click: (event) => event.detail < 2 && click() }, text);
+  /** @param {string} text @param {() => void} click */
+  const button = (text, click) => html("button", { type: "button", click }, text);
   const run = button("", () => send(totals().paused ? "begin" : "pause"));
   const next = button("Next task", () => send("next"));
   const finish = button("Finish", () => confirm(FINISH) && send("finish"));

@@ -8,6 +8,8 @@ import { OWN, openable } from "nonsuch/draw/block.js";
 import { transaction } from "nonsuch/draw/transaction.js";
 import { lacksKeys, paymentForm } from "./wallets.js";
 
+const CONTENT_CHARACTERS_MAX = 70; // as in `nonsuch.networks.peer.block`
+
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
 /** The picture itself answers this request. While it is paused, a sentence must do so.
@@ -21,6 +23,7 @@ export function ownTransactions(page, open) {
   const to = html("label", {}, "To", receiver);
   let form = transaction(page, {
     fields: [to],
+    charactersMax: CONTENT_CHARACTERS_MAX,
     send: (text) => send(page, { text, node: receiver.value || null }),
   });
   const list = html("ol", { class: "own" });

@@ -1,7 +1,7 @@
 // @ts-check
 /** Under the coin rule: the balances that the peers report, and the form that pays from a wallet. */
 
-import { html, panel, put, say, sync } from "nonsuch/dom.js";
+import { complain, html, panel, put, say, sync } from "nonsuch/dom.js";
 import { byName, count, isGone, isolated } from "nonsuch/format.js";
 
 const CUT_LISTED = 3; // peers that are cut off, each with a column
@@ -21,6 +21,9 @@ export function paymentForm({ store, act }, receiver) {
     html("select", { name }, ...names.map((text, index) => html("option", { selected: index === chosen }, text)));
   const [payer, payee] = [wallet("payer", 0), wallet("payee", 1)];
   const amount = html("input", { name: "amount", type: "number", min: 1, value: 1, required: true });
+  const advice = `Write a whole number of coins from 1 to ${count(Number.MAX_SAFE_INTEGER)}.`;
+  const isValid = () => Number.isSafeInteger(amount.valueAsNumber) && amount.valueAsNumber >= 1;
+  amount.addEventListener("input", () => complain(amount, isValid() ? "" : advice));
   const forge = html("button", { type: "submit", title: "Sign with a key that is not the payer’s" }, "Forge");
   const form = html(
     "form",

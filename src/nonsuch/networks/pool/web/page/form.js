@@ -2,8 +2,9 @@
 /** The form for a new job: the lowest hash of a range, or the first hash with leading zeros. */
 
 import { mayAct } from "nonsuch/actions.js";
-import { html, put, say } from "nonsuch/dom.js";
+import { complain, html, put, say } from "nonsuch/dom.js";
 import { amount, count, seconds, speedOf, wholeOf } from "nonsuch/format.js";
+import { lengthFault } from "nonsuch/draw/transaction.js";
 import { workingMiners } from "./job.js";
 import { rangeFor } from "./range.js";
 
@@ -21,7 +22,7 @@ const speedNow = (store) => store.totals("pool").rate || speedOf(workingMiners(s
  * @param {import("nonsuch/views.js").Page} page @param {() => void} sent
  */
 export function form({ store, act, ask }, sent) {
-  const message = field("message", { maxlength: 65536, placeholder: "Your transaction data" });
+  const message = field("message", { placeholder: "Your transaction data" });
   const zeros = field("zeros", {
     inputmode: "numeric",
     placeholder: "no target",
@@ -60,12 +61,13 @@ export function form({ store, act, ask }, sent) {
   }
 
   root.addEventListener("input", draw);
+  message.addEventListener("input", () => complain(message, lengthFault("message", message.value)));
   root.addEventListener("submit", async (event) => {
     event.preventDefault();
     const job = { message: message.value || message.placeholder, zeros: numberIn(zeros), upto: numberIn(upto) };
     const isSent = job.zeros ? act("/api/jobs/target", job) : act("/api/jobs", { ...job, upto: job.upto ?? proposed });
     if (!(await isSent)) return;
-    message.value = "";
+    if (message.value === job.message) message.value = "";
     sent();
     ask();
   });
@@ -77,11 +79,6 @@ const field = (name, attributes) => html("input", { name, autocomplete: "off", .
 
 /** Undefined if the field is empty, and NaN if its text is not a number. @param {HTMLInputElement} input */
 const numberIn = (input) => (input.value.trim() ? wholeOf(input.value) : undefined);
-
-/** A browser would close its message if it were set again. @param {HTMLInputElement} input @param {string} text */
-function complain(input, text) {
-  if (input.validationMessage !== text) input.setCustomValidity(text);
-}
 
 /** What a target costs, so that a user sees it before the job runs for years.
  * @param {number} zeros @param {number} speed in hashes a second, 0 if not known */
