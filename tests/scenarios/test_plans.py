@@ -35,6 +35,13 @@ def test_nodes_that_exchange_datagrams_know_each_other_and_spare_ones_from_the_b
     assert members.is_full()
 
 
+@pytest.mark.parametrize("degree", [2, 3, 8, 40])
+def test_nearly_all_nodes_have_as_many_neighbours_as_asked_for(degree: int) -> None:
+    counts = [len(each) for each in neighbours(101, random.Random(degree), degree)]
+    assert max(counts) == degree
+    assert sum(counts) >= 101 * degree - 4
+
+
 @pytest.mark.parametrize("count", [1, 2, 9, 10, 50, 200])
 def test_neighbours_are_mutual_connected_and_few(count: int) -> None:
     links = neighbours(count, random.Random(count))

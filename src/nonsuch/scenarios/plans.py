@@ -8,6 +8,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
+from itertools import batched
 from typing import NamedTuple, TypedDict
 
 from nonsuch.node import Wire
@@ -19,6 +20,9 @@ ORIGIN_SECONDS = 1_700_000_000
 
 NEIGHBOURS = 8
 """As many as Bitcoin's nodes connect to. A block reaches thousands of nodes in a few steps."""
+
+PAIRING_ROUNDS = 50
+"""Attempts to link the nodes that lack neighbours. After a few, only the last ones lack any."""
 
 
 class Member(NamedTuple):
@@ -122,16 +126,27 @@ class Plan:
 class MemberFactory:
     """Creates the members of a network, except its hub, and chooses their links.
 
-    `count` members are planned. In a network of datagrams, at most `spare` more can be added.
+    `count` members are planned, and in a mesh each has `degree` neighbours. In a network of
+    datagrams, they also know `spare` more that can be added. If that is None, any number can be
+    added, which the others do not know.
     """
 
-    def __init__(self, plan: Plan, count: int, rng: random.Random, spare: int = 0) -> None:
+    def __init__(
+        self,
+        plan: Plan,
+        count: int,
+        rng: random.Random,
+        spare: int | None = 0,
+        degree: int = NEIGHBOURS,
+    ) -> None:
         self.plan = plan
         self.created = 0
         self._count = count
         self._rng = rng
-        self._links = neighbours(count, rng) if plan.mesh else []
-        for _ in range(spare if plan.datagrams else 0):
+        self._degree = degree
+        self._spare = spare if plan.datagrams else None
+        self._links = neighbours(count, rng, degree) if plan.mesh else []
+        for _ in range(self._spare or 0):
             self._link_new_member(count)
 
     @property
@@ -142,7 +157,7 @@ class MemberFactory:
 
     def is_full(self) -> bool:
         """Whether no more nodes can be added."""
-        return self.plan.datagrams is not None and self.created == len(self._links)
+        return self._spare is not None and self.created == len(self._links)
 
     def next(self) -> Member:
         """The next member."""
@@ -157,7 +172,7 @@ class MemberFactory:
         return Member(plan.name(number + 1), plan.role, calls)
 
     def _link_new_member(self, among: int) -> None:
-        peers = set(self._rng.sample(range(among), min(among, NEIGHBOURS)))
+        peers = set(self._rng.sample(range(among), min(among, self._degree)))
         for peer in peers:
             self._links[peer].add(len(self._links))
         self._links.append(peers)
@@ -167,7 +182,8 @@ def neighbours(count: int, rng: random.Random, degree: int = NEIGHBOURS) -> list
     """The neighbours of each node from 0 to `count` - 1. All links are mutual.
 
     All nodes are connected. With up to `degree` + 1 nodes, each knows all others. Otherwise each
-    has about `degree` neighbours: two in a ring of all nodes, and the rest at random.
+    has `degree` neighbours: two in a ring of all nodes, and the rest at random. A few nodes may
+    have fewer, if only their neighbours still lack one.
     """
     if count <= degree + 1:
         return [set(range(count)) - {node} for node in range(count)]
@@ -181,7 +197,10 @@ def neighbours(count: int, rng: random.Random, degree: int = NEIGHBOURS) -> list
     ring = rng.sample(range(count), count)
     for index, node in enumerate(ring):
         join(node, ring[index - 1])
-    for node in range(count):
-        while len(links[node]) < degree - 1:
-            join(node, rng.randrange(count))
+    lacking = ring
+    for _ in range(PAIRING_ROUNDS):
+        lacking = [node for node in lacking if len(links[node]) < degree]
+        ends = [node for node in lacking for _ in range(degree - len(links[node]))]
+        for first, second in batched(rng.sample(ends, len(ends) // 2 * 2), 2, strict=True):
+            join(first, second)
     return links

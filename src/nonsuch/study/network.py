@@ -135,7 +135,7 @@ class Network(ABC):
         size: float = 0,
         bandwidth: float = math.inf,
     ) -> Network:
-        """Each node has about `links` random neighbours.
+        """Each node has `links` random neighbours.
 
         The delay of a link is at least `floor` and on average `mean` seconds, and the same both
         ways. In addition, a block of `size` bytes takes `size / bandwidth` seconds on each link.
