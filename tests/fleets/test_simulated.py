@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -203,8 +204,6 @@ async def test_gossip_bears_loss_liars_and_newcomers(tmp_path: Path) -> None:
     await gossip.fleet.lie("node-5")
     for number in range(6, 10):
         assert await gossip.fleet.add("gossip") == f"node-{number} was started."
-    with pytest.raises(Unsupported, match="all 9 miners that know each other were started"):
-        await gossip.fleet.add("gossip")
     with pytest.raises(LocalError, match="cannot have another miner"):
         await gossip.fleet.add("miner")
     gossip.pass_until("an invalid message by node-5")
@@ -217,9 +216,57 @@ async def test_gossip_bears_loss_liars_and_newcomers(tmp_path: Path) -> None:
     assert max(honest) - min(honest) <= 2
 
 
+async def test_without_connections_only_nodes_that_the_others_know_can_be_added(
+    tmp_path, monkeypatch
+):
+    kind = simulated_of("gossip")
+    monkeypatch.setattr(kind, "plan", replace(kind.plan, wires=None))
+    fleet = (await watched("gossip", 5, tmp_path)).fleet
+    for number in range(6, 10):
+        assert await fleet.add("gossip") == f"node-{number} was started."
+    with pytest.raises(Unsupported, match="all 9 miners that know each other were started"):
+        await fleet.add("gossip")
+
+
+async def for_a_page(network, nodes, folder):
+    fleet = simulated_of(network)(nodes, seed=1, speed=50, recordings=folder, control=True)
+    fleet.adapt_to_page()
+    await fleet.start()
+    return Watched(fleet)
+
+
+@pytest.mark.parametrize(
+    ("network", "nodes", "changed", "words"),
+    [
+        ("pool", 20, {}, ""),
+        ("pool", 40, {"shard_seconds": 4, "lease_seconds": 6, "idle_seconds": 120}, "2 times"),
+        ("peer", 30, {"heartbeat_seconds": 7.5, "silent_seconds": 45}, "1.5 times as long"),
+        ("gossip", 40, {"echo_seconds": 2}, "2 times as long until it repeats its tip."),
+        ("gossip", 60, {"echo_seconds": 3}, "fetches no blocks over TCP"),
+        ("race", 300, {"connections_max": 2000}, "more than 256 nodes"),
+        ("coordinator", 40, {}, ""),
+    ],
+)
+async def test_a_page_says_how_its_nodes_differ(network, nodes, changed, words, tmp_path):
+    fleet = (await for_a_page(network, nodes, tmp_path)).fleet
+    assert fleet.settings.values == changed
+    assert words in fleet.about().remark
+    assert bool(fleet.about().remark) == bool(changed)
+
+
+@pytest.mark.slow
+async def test_a_miner_can_join_gossip_miners_that_do_not_call(tmp_path):
+    gossip = await for_a_page("gossip", 60, tmp_path)
+    gossip.pass_time(100)
+    height = gossip.node("node-1").height
+    await gossip.fleet.add("gossip")
+    gossip.pass_time(20)
+    assert gossip.node("node-61").height >= height > 0
+
+
 async def test_all_miners_of_a_world_keep_the_same_blocks(tmp_path: Path) -> None:
     gossip = await watched("gossip", 5, tmp_path)
-    gossip.pass_time(300)
+    gossip.pass_time(400)
     blocks: dict[bytes, set[int]] = {}
     for number in range(1, 6):
         core = gossip.fleet.world.core(f"node-{number}")

@@ -17,6 +17,7 @@ from hypothesis import strategies as st
 import nonsuch
 from nonsuch import LocalError, Simulation, registry
 from nonsuch.fleets import notebook
+from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.study import theory
 from nonsuch.support.system.signals import install_handler
 from nonsuch.web.pictures import chain
@@ -39,7 +40,7 @@ def boxes(svg):
 @pytest.fixture(scope="module")
 def forked():
     """As in the guide: one of three miners was cut off for three minutes, and is back."""
-    network = Simulation("gossip", nodes=3, seed=1)
+    network = Simulation("gossip", nodes=3, seed=9)
     network.run(60)
     assert network.cut("node-2") == "node-2 was cut off from all others."
     apart = network.run(180)
@@ -75,7 +76,7 @@ def test_a_node_that_was_cut_off_leaves_a_branch(forked):
 
 
 def test_a_dead_node_does_not_count_as_one_that_disagrees():
-    network = Simulation(nodes=3)
+    network = Simulation(nodes=3, delay=0.001)
     assert "3 of 3 nodes agree" in network.run(10)
     network.kill("node-1")
     assert "2 of 2 nodes agree" in network.run(60)
@@ -161,7 +162,8 @@ def test_the_other_actions_change_the_nodes():
 
 
 def test_the_delay_the_rate_and_losses_are_those_asked_for():
-    quick, slow, deaf = (Simulation(nodes=2, rate=5, delay=delay) for delay in (0.01, 3, 0.01))
+    quick, slow = (Simulation(nodes=2, rate=5, delay=delay) for delay in (0.01, 3))
+    deaf = Simulation(nodes=2, rate=5, delay=0.01, settings={"calls": False})
     deaf.lose(1)
     for each in (quick, slow, deaf):
         each.run(20)
@@ -211,8 +213,9 @@ def test_a_hub_follows_the_interval(name):
     ("name", "delay", "event"),
     [("peer", 20, "synchronised"), ("pool", 4, "best improved"), ("race", 4, "race won")],
 )
-def test_nodes_wait_for_slow_messages(name, delay, event):
-    network = Simulation(name, nodes=2, delay=delay, traffic=name != "race")
+def test_nodes_with_longer_timeouts_wait_for_slow_messages(name, delay, event):
+    settings = dict.fromkeys(SimulatedFleet.of(name).timeouts, 3 * delay)
+    network = Simulation(name, nodes=2, delay=delay, settings=settings, traffic=name != "race")
     network.run(30)
     if name == "race":
         network.transact("a")

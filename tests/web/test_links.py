@@ -53,7 +53,7 @@ def test_a_link_is_known_at_the_latest_when_a_block_comes_over_it() -> None:
     for number, (sender, target) in enumerate(("ab", "ba", "ab")):
         fact = gossip.BlockAccepted(f"0{number}", "", 1, "", sender, best=True)
         picture.fold(observed_fact(fact, target, 1.0))
-    assert picture.whole()["links"] == {"b": Neighbours(("a",))}
+    assert picture.whole()["links"] == {"b": Neighbours("b", ("a",))}
 
 
 def test_a_peer_that_has_called_is_known_by_the_address_of_its_call() -> None:

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from itertools import islice
 from pathlib import Path
-from typing import NoReturn, cast
+from typing import Literal, NoReturn, TypedDict, cast
 
 import msgspec
 
@@ -63,6 +63,11 @@ BLOCK_COLUMNS = (
 )
 
 
+class _FleetOptions(TypedDict, total=False):
+    interval: float
+    neighbours: int | Literal["all"]
+
+
 class Simulation:
     """A network of `nodes` miners or peers in virtual time. The same seed gives the same events.
 
@@ -72,6 +77,11 @@ class Simulation:
     - `interval` is the mean time in seconds in which all nodes together find a block.
     - `delay` is the time in seconds that each message takes over one link, as in a study. By
       default it is short and random, as in `nonsuch up --sim`.
+    - `neighbours` is the number of links of each peer or gossip miner, or `"all"`. The default is
+      8. With few links, a block needs several hops; a study links all miners.
+    - `settings` changes the nodes' own defaults, as in `{"shard_seconds": 0.5}`. The error for an
+      unknown name lists all names. Only the difficulty is not that of real nodes: the target
+      follows from `rate` and `interval`, and a race has the `difficulty` 1.
     - With `traffic`, the network gives itself jobs or transactions.
     - With `coins`, peers take signed payments; see `pay` and `balances`.
 
@@ -83,7 +93,7 @@ class Simulation:
     >>> network.kill("node-3")
     'node-3 was killed.'
     >>> network.run(120)
-    'Height 4: 2 of 2 nodes agree; 0 of 5 blocks stale.'
+    'Height 2: 2 of 2 nodes agree; 0 of 3 blocks stale.'
     """
 
     def __init__(
@@ -95,6 +105,8 @@ class Simulation:
         rate: float | Iterable[float] | None = None,
         interval: float | None = None,
         delay: float | None = None,
+        neighbours: int | Literal["all"] | None = None,
+        settings: Mapping[str, object] | None = None,
         traffic: bool = True,
         coins: bool = False,
     ) -> None:
@@ -102,8 +114,12 @@ class Simulation:
         self._fact_count = 0
         kind = SimulatedFleet.of(validate_text(network, "the network's name"), coins=coins)
         rates = kind.usual_rate or RATE if rate is None else _validate_rates(rate)
-        # A fleet of another package may have an `__init__` without this parameter.
-        options = {} if interval is None else {"interval": _validate_interval(interval)}
+        # A fleet of another package may have an `__init__` without these parameters.
+        options: _FleetOptions = {}
+        if interval is not None:
+            options["interval"] = _validate_interval(interval)
+        if neighbours is not None:
+            options["neighbours"] = _validate_neighbours(neighbours)
         self._fleet = kind(
             _node_count(nodes, rates),
             seed=_validate_seed(seed),
@@ -116,6 +132,7 @@ class Simulation:
             delay=None if delay is None else _validate_amount(delay, "the delay"),
             **options,
         )
+        self._fleet.use_settings(_validate_settings(settings, interval))
         self._picture = self._fleet.feed.picture
         self._fleet.feed.close()  # It would set timers in a notebook's event loop.
         _run_sync(self._fleet.start())
@@ -193,7 +210,7 @@ class Simulation:
         return _run_sync(self._fleet.heal())
 
     def add(self) -> str:
-        """Start one more miner or peer."""
+        """Start one more miner or peer. A gossip miner reaches its neighbours over TCP."""
         return _run_sync(self._fleet.add(self._fleet.plan.role))
 
     def submit(self, text: str, upto: int | None = None, *, zeros: int | None = None) -> str:
@@ -409,6 +426,24 @@ def _validate_amount(value: object, what: str, least: float = 0, most: float = A
 
 def _validate_interval(value: object) -> float:
     return _validate_amount(value, "the interval", INTERVAL_SECONDS_MIN, INTERVAL_SECONDS_MAX)
+
+
+def _validate_neighbours(value: object) -> int | Literal["all"]:
+    if not isinstance(value, str):
+        return whole_number_within(value, "neighbours", 2, NODES_MAX)  # A ring needs two.
+    if value != "all":
+        raise LocalError(f'neighbours must be a number or "all", not {_quote(value)}')
+    return "all"
+
+
+def _validate_settings(values: object, interval: float | None) -> Mapping[str, object]:
+    if values is None:
+        return {}
+    if not isinstance(values, Mapping):
+        raise LocalError(f"the settings must be a dict of names and values, not {_quote(values)}")
+    if "target" in values and interval is not None:
+        raise LocalError("the target decides the interval: leave out one of the two")
+    return values
 
 
 def _validate_seed(value: object) -> int:

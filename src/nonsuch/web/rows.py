@@ -42,7 +42,8 @@ class About(msgspec.Struct):
     the role `hub`. A picture takes these three from the network's plan.
 
     A `public` picture is for readers without the token, and leaves out what is personal.
-    A visitor can pay from the `wallets` with these names.
+    A visitor can pay from the `wallets` with these names. A `remark` says how the nodes of a
+    simulation differ from real ones.
     """
 
     network: str
@@ -70,6 +71,7 @@ class About(msgspec.Struct):
     past: bool = False
     asked_speed: float = 1.0
     wallets: tuple[str, ...] = ()
+    remark: str = ""
 
 
 class Node(msgspec.Struct):
@@ -149,8 +151,9 @@ class TimelineMark(msgspec.Struct):
 
 
 class Neighbours(msgspec.Struct):
-    """The nodes that a node of a mesh connects to. The key of the row is its own name."""
+    """The nodes that a `node` of a mesh connects to."""
 
+    node: str
     to: tuple[str, ...]
 
 

@@ -30,6 +30,7 @@ SAMPLES = {
     "liar.py": Sample("A miner that hides half of its shares", True),
     "rewrite_history.py": Sample("An attack on a blockchain whose proofs ignore its content", True),
     "majority.py": Sample("A 51 % attack, simulated", True),
+    "kills.py": Sample("A simulated pool's time to an answer while its miners crash", True),
     "form.py": Sample("A form that asks for a proof, and what the proof costs", True),
     "pool_client.py": Sample("A program that submits a job to a pool", True),
     "double_spend.py": Sample("A double spend at real peers", True),

@@ -61,6 +61,7 @@ async def launch_network(name: str, query: Mapping[str, str], user_file: Path | 
         recordings=Path(),
         control=True,
     )
+    fleet.adapt_to_page()
     if user_file is not None:
         fleet.use_own(user_file)
     fleet.keep_history()

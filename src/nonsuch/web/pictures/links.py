@@ -64,7 +64,7 @@ class LinkTables:
     def link(self, name: str, calls: tuple[str, ...]) -> None:
         """Note to which nodes this node connects."""
         if calls and (name in self.neighbours.rows or len(self.neighbours.rows) < LINKED_MAX):
-            self.neighbours.put(name, Neighbours(calls[:LINKED_MAX]))
+            self.neighbours.put(name, Neighbours(name, calls[:LINKED_MAX]))
 
     def _learn_link(self, sender: str, target: str) -> None:
         """Something has come from one node to the other, so there is a link between them."""

@@ -24,12 +24,6 @@ ANSWER_SECONDS_MAX = 0.1
 DIFFICULTY_SPREAD = 100.0
 """The slowest miner may have a difficulty that is this much lower than that of an average one."""
 
-SHARE_SECONDS = 10.0
-"""Virtual time between two shares of a miner, in a network with few miners."""
-
-IDLE_SHARES = 1000.0
-"""The pool waits as long as an average miner needs for this many shares. Some are far slower."""
-
 LOOKS = 10.0
 """How often a simulated pool reports its statistics in a real second, at most."""
 
@@ -37,7 +31,14 @@ LOOKS = 10.0
 class BitcoinSimulation(BitcoinFleet, SimulatedFleet):
     """Each node is a simulated machine. The Bitcoin `node` is that of the scenarios."""
 
+    settings_classes = (PoolSettings,)
+    fixed_settings = ("chain",)
     delay_seconds_max = 14.0  # A round trip must be shorter than a miner's `ANSWER_SECONDS`.
+
+    def reduce_messages(self, factor: float) -> str:
+        """See `SimulatedFleet`."""
+        self.settings.stretch(factor, "share_seconds", "idle_seconds")
+        return f"a miner needs {factor:g} times as long for a share"
 
     def prepare(self) -> None:
         """See `SimulatedFleet`."""
@@ -55,22 +56,20 @@ class BitcoinSimulation(BitcoinFleet, SimulatedFleet):
         if member.role == "miner":
             honest = StratumMiner(Login(stratum_user(member.name)), self.world.new_rng())
             return BitcoinCheat(honest) if member.name in self.liars else honest
-        pool = StratumPool(self._pool_settings(), self.world.new_rng())
+        pool = StratumPool(self.settings.apply(self._pool_settings()), self.world.new_rng())
         self._follower: Follower = Follower(self.node, member.name, pool)
         seconds = max(1.0, self._speed / LOOKS)
         self.keep_reporting(member.name, pool, seconds, lambda now: [pool.statistics(now)])
         return pool
 
     def _pool_settings(self) -> PoolSettings:
-        share_seconds = self.less_often(SHARE_SECONDS)
+        share_seconds = self.settings.seconds("share_seconds")
         difficulty = max(DIFFICULTY_MIN, self.hashes / self.nodes * share_seconds / HASHES)
         return PoolSettings(
             chain="regtest",
             difficulty=difficulty,
             difficulty_min=max(DIFFICULTY_MIN, difficulty / DIFFICULTY_SPREAD),
-            share_seconds=share_seconds,
             block_seconds=self.interval,
-            idle_seconds=IDLE_SHARES * share_seconds,
         )
 
     async def _force_reorg(self) -> int:

@@ -25,15 +25,16 @@ LOOKS = 2.0
 class ContestSimulation(DirectedFleet, SimulatedFleet):
     """Each node is a simulated machine."""
 
+    settings_classes = (ContestSettings,)
+
     def core(self, member: Member) -> Core:
         """See `SimulatedFleet`."""
         if member.role == PLAN.role:
             return ContestPlayer(member.name, self.world.new_rng())
         # Bits that adapt are never fewer than 12, which is too many for a fast simulation.
         bits = round(math.log2(self.target.work))
-        contest = Contest(
-            ContestSettings(zero_bits=bits, task=MINE, marks_all=True), self.world.new_rng()
-        )
+        settings = ContestSettings(zero_bits=bits, task=MINE, marks_all=True)
+        contest = Contest(self.settings.apply(settings), self.world.new_rng())
         self.keep_reporting(PLAN.hub, contest, self._speed / LOOKS, partial(reports_of, contest))
         return contest
 

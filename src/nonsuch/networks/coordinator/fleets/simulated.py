@@ -16,12 +16,14 @@ class CoordinatorSimulation(SimulatedFleet):
     """Each node is a simulated machine."""
 
     plan = PLAN
+    settings_classes = (CoordinatorSettings, AgentSettings)
 
     def core(self, member: Member) -> Core:
         """See `SimulatedFleet`."""
         rng = self.world.new_rng()
+        if member.name in self.liars:
+            return CoordinatorCheat("lazy", rng)
         if member.role == "agent":
-            is_liar = member.name in self.liars
-            return CoordinatorCheat("lazy", rng) if is_liar else Agent(AgentSettings(), rng)
-        settings = CoordinatorSettings(target=self.target, block_seconds=3 * self.interval)
+            return Agent(self.settings.apply(AgentSettings()), rng)
+        settings = self.settings.apply(CoordinatorSettings(target=self.target))
         return Coordinator(settings, rng, ORIGIN_SECONDS)

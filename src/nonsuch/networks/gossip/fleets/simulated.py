@@ -8,6 +8,7 @@ from nonsuch.networks.gossip.fleets import FIRST, lazy_cheat
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
+from nonsuch.networks.gossip.tcp_fallback import SILENT_SECONDS
 from nonsuch.node import Core
 from nonsuch.scenarios.plans import Member
 from nonsuch.sim.world import Told
@@ -21,21 +22,32 @@ class GossipSimulation(SimulatedFleet):
     """Each miner is a simulated machine."""
 
     plan = PLAN
+    settings_classes = (GossipSettings,)
+    fixed_settings = ("name",)
+    _has_rare_echoes = False
+
+    def reduce_messages(self, factor: float) -> str:
+        """If echoes are rare, all miners would seem silent, and would call each other."""
+        self.settings.stretch(factor, "echo_seconds")
+        self._has_rare_echoes = 2 * self.settings.seconds("echo_seconds") > SILENT_SECONDS
+        calls = ", and fetches no blocks over TCP" if self._has_rare_echoes else ""
+        return f"a miner waits {factor:g} times as long until it repeats its tip{calls}"
 
     def core(self, member: Member) -> Core:
         """See `SimulatedFleet`."""
         if member.name in self.liars:
             return lazy_cheat(self.target, self.world.new_rng())
+        is_added = list(self._members).index(member.name) >= self.nodes
+        calls = is_added or not self._has_rare_echoes  # No datagram goes to an added miner.
         settings = GossipSettings(
             name=member.name,
             target=self.target,
             genesis=member.name == FIRST,
             genesis_data=f"genesis of seed {self.world.seed}".encode(),
-            echo_seconds=self.less_often(1.0),
-            answer_seconds=max(GossipSettings().answer_seconds, self._delay),
-            uniform=True,
+            uniform=not calls,
+            calls=calls,
         )
-        return Miner(settings)
+        return Miner(self.settings.apply(settings))
 
     def add_machine(self, member: Member) -> None:
         """See `SimulatedFleet`."""

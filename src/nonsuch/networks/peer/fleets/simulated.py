@@ -24,7 +24,7 @@ from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.scenarios.cheats import PeerCheat
 from nonsuch.networks.peer.scenarios.coin_cheats import CoinCheat
-from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.settings import NEIGHBOURS_MAX, PeerSettings
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.plans import ORIGIN_SECONDS, Member
 from nonsuch.web.fleet import CoinOrder
@@ -42,6 +42,15 @@ class PeerSimulation(SimulatedFleet):
 
     plan = PLAN
     with_coins = ".fleets.simulated:CoinSimulation"
+    settings_classes = (PeerSettings,)
+    fixed_settings = ("name", "address", "neighbours", "neighbour_names", "coins")
+    timeouts = ("hello_seconds", "sync_seconds", "silent_seconds")
+    neighbours_max = NEIGHBOURS_MAX
+
+    def reduce_messages(self, factor: float) -> str:
+        """See `SimulatedFleet`."""
+        self.settings.stretch(factor, "heartbeat_seconds", "silent_seconds")
+        return f"a peer waits {factor:g} times as long between heartbeats, and for a silent peer"
 
     def prepare(self) -> None:
         """See `SimulatedFleet`."""
@@ -53,21 +62,12 @@ class PeerSimulation(SimulatedFleet):
 
     def core(self, member: Member) -> Core:
         """See `SimulatedFleet`."""
-        settings = self._settings_of(member)
+        settings = self.settings.apply(self._settings_of(member))
         self._peers[member.name] = honest = Peer(settings, self.world.new_rng(), ORIGIN_SECONDS)
         return self._cheat(honest) if member.name in self.liars else honest
 
     def _settings_of(self, member: Member) -> PeerSettings:
-        usual = PeerSettings()
-        return PeerSettings(
-            name=member.name,
-            neighbours=member.calls,
-            target=self.target,
-            heartbeat_seconds=self.less_often(usual.heartbeat_seconds),
-            silent_seconds=self._timeout(self.less_often(usual.silent_seconds)),
-            hello_seconds=self._timeout(usual.hello_seconds),
-            sync_seconds=self._timeout(usual.sync_seconds),
-        )
+        return PeerSettings(name=member.name, neighbours=member.calls, target=self.target)
 
     def _cheat(self, honest: Peer) -> Core:
         return PeerCheat(honest, "forges", self.world.new_rng(), 0.0)

@@ -11,9 +11,6 @@ from nonsuch.networks.pool.scenarios.cheats import Cooldown, PoolCheat
 from nonsuch.networks.pool.web.actions import JobActions
 from nonsuch.node import Core
 
-AUDIT_FRACTION = 0.05
-"""Part of all shards that is audited: more than the default, so that people see some audits."""
-
 
 def lazy_liar(honest: Miner, rng: random.Random) -> Core:
     """A miner that searches nothing, and waits after a refusal so that people can see why."""

@@ -16,7 +16,7 @@ from nonsuch.fleets.processes import Arguments, EmitFact, Order, Ports, ProcessF
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, lazy_liar
+from nonsuch.networks.pool.fleets import PoolFleet, lazy_liar
 from nonsuch.networks.pool.messages import Hello, Submit, Withdraw
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.submitting.requests import send_request, wait_for_answer
@@ -30,6 +30,9 @@ if TYPE_CHECKING:
 
 SHARD_SECONDS = 1.0
 """Seconds for one shard: less than a pool's default, so that people see more of them."""
+
+AUDIT_FRACTION = 0.05
+"""Part of all shards that is audited: more than the default, so that people see some audits."""
 
 TASKS_MAX = 100
 """Jobs to wait for at the same time: each has a connection."""

@@ -11,7 +11,7 @@ from nonsuch.fleets.base import CLIENT
 from nonsuch.fleets.random_payments import payment
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, lazy_liar
+from nonsuch.networks.pool.fleets import PoolFleet, lazy_liar
 from nonsuch.networks.pool.messages import Hello, Submit, Withdraw
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
@@ -38,22 +38,31 @@ REPLY_STEP_SECONDS = 0.01
 class PoolSimulation(PoolFleet, SimulatedFleet):
     """Each node is a simulated machine."""
 
+    settings_classes = (PoolSettings,)
+    timeouts = ("lease_seconds", "hello_seconds")
     delay_seconds_max = 4.0  # With more, the pool falls behind the fleet's own jobs.
+
+    def reduce_messages(self, factor: float) -> str:
+        """See `SimulatedFleet`."""
+        self.settings.stretch(factor, "shard_seconds", "lease_seconds", "idle_seconds")
+        return f"shards and timeouts take {factor:g} times as long"
+
+    @cached_property
+    def _pool_settings(self) -> PoolSettings:
+        return self.settings.apply(PoolSettings())
+
+    @property
+    def _client_hello(self) -> Hello:
+        return Hello("client", token=self._pool_settings.token)
 
     def core(self, member: Member) -> Core:
         """See `SimulatedFleet`."""
         rng = self.world.new_rng()
         if member.role == "miner":
-            honest = Miner(Hello("miner", name=member.name, rate=member.rate or 0.0), rng)
+            token, rate = self._pool_settings.token, member.rate or 0.0
+            honest = Miner(Hello("miner", token=token, name=member.name, rate=rate), rng)
             return lazy_liar(honest, self.world.new_rng()) if member.name in self.liars else honest
-        settings = PoolSettings(
-            shard_seconds=self.less_often(2.0),
-            lease_seconds=self._timeout(self.less_often(3.0)),
-            hello_seconds=self._timeout(PoolSettings().hello_seconds),
-            idle_seconds=self.less_often(60.0),
-            audit_fraction=AUDIT_FRACTION,
-        )
-        return Pool(settings, rng)
+        return Pool(self._pool_settings, rng)
 
     def give_work(self, seconds: float) -> float:
         """Submit a job that takes at most `seconds`."""
@@ -78,7 +87,7 @@ class PoolSimulation(PoolFleet, SimulatedFleet):
         if name is None:
             raise LocalError(f"{CLIENTS_MAX} jobs are open: cancel one, or wait until one ends")
         self._job_of_client[name] = job.job
-        client = partial(Client, Hello("client"), job, patient=True)
+        client = partial(Client, self._client_hello, job, patient=True)
         self.start_client(name, "pool", lambda: client(self.world.new_rng()))
 
     async def _send_request(self, change: Change) -> Client:
@@ -88,7 +97,7 @@ class PoolSimulation(PoolFleet, SimulatedFleet):
             # The request must not overtake a job that was submitted a moment ago.
             waiting = self.world.core_of(owner, Client)
             self._advance_until(lambda: waiting.status is not None or waiting.has_ended)
-        client = Client(Hello("client"), change, self.world.new_rng(), stays=False, patient=True)
+        client = Client(self._client_hello, change, self.world.new_rng(), stays=False, patient=True)
         self.start_client(REQUESTER, "pool", lambda: client)
         try:
             self._advance_until(lambda: client.has_ended)

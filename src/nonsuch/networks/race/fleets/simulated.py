@@ -31,8 +31,8 @@ SIMULATED_SECONDS = 4.0
 CLIENTS_MAX = 1_000
 """Transactions on their way to one node: as many as may wait there."""
 
-KEEPER_CONNECTIONS_MAX = 2_000
-"""Twice the largest number of nodes, since a node may call again before its old connection ends."""
+CONNECTIONS_PER_NODE = 2
+"""A node may call the ledger server again before its old connection ends."""
 
 
 class RaceSimulation(RaceFleet, SimulatedFleet):
@@ -44,7 +44,28 @@ class RaceSimulation(RaceFleet, SimulatedFleet):
     usual_rate = race_target(SIMULATED_DIFFICULTY).work / SIMULATED_SECONDS
     hashes_max = math.inf
 
+    settings_classes = (RaceSettings, KeeperSettings)
+    fixed_settings = ("name", "has_keeper")
+    timeouts = ("hello_seconds",)
     delay_seconds_max = 4.0  # A round trip must be shorter than `WELCOME_SECONDS`.
+
+    def reduce_messages(self, factor: float) -> str:
+        """A race has few messages, but its ledger server would refuse nodes."""
+        if not self._is_keeper_too_small():
+            return ""
+        self.settings.change({"connections_max": CONNECTIONS_PER_NODE * self.nodes_max})
+        return f"the ledger server takes more than {KeeperSettings().connections_max} nodes"
+
+    def prepare(self) -> None:
+        """See `SimulatedFleet`."""
+        if self._is_keeper_too_small():
+            self.warnings.append(
+                f"the ledger server refuses some of {self.nodes} nodes:"
+                f" add settings={{'connections_max': {CONNECTIONS_PER_NODE * self.nodes}}}"
+            )
+
+    def _is_keeper_too_small(self) -> bool:
+        return self.nodes > self.settings.apply(KeeperSettings()).connections_max
 
     def local(self, member: Member) -> FileOwner | None:
         """See `SimulatedFleet`."""
@@ -54,15 +75,12 @@ class RaceSimulation(RaceFleet, SimulatedFleet):
         """See `SimulatedFleet`."""
         level = SIMULATED_DIFFICULTY
         if member.role == "keeper":
-            hello = self._timeout(KeeperSettings().hello_seconds)
-            most = KEEPER_CONNECTIONS_MAX
-            keeper = KeeperSettings(difficulty=level, hello_seconds=hello, connections_max=most)
-            return Keeper(keeper)
+            return Keeper(self.settings.apply(KeeperSettings(difficulty=level)))
         # Its ledger entries have the same times as the dashboard.
         settings = RaceSettings(
             name=member.name, difficulty=level, has_keeper=True, zone=datetime.UTC
         )
-        return RaceNode(settings, self.world.new_rng())
+        return RaceNode(self.settings.apply(settings), self.world.new_rng())
 
     def send(self, payment: Payment) -> str:
         """Send it to all nodes, each from its own client."""

@@ -6,6 +6,7 @@ import { html, put, say } from "../dom.js";
 /** @type {import("../views.js").Part} */
 export function header({ store }, title) {
   const mode = /** @type {HTMLElement} */ (document.getElementById("mode"));
+  const remark = /** @type {HTMLElement} */ (document.getElementById("remark"));
   return (changes) => {
     if (!changes.any("about")) return;
     const about = store.about;
@@ -13,6 +14,8 @@ export function header({ store }, title) {
     put(title, { title: about.title || null }); // a narrow window cuts it
     title.style.setProperty("--characters", String(title.textContent?.length));
     document.title = about.title ? `${about.title} · Nonsuch` : "Nonsuch";
+    say(remark, about.remark ?? "");
+    remark.hidden = !about.remark;
     say(mode, modeOf(about));
     put(mode, { class: about.recording ? "recording" : null, title: titleOf(about) });
   };
