@@ -58,7 +58,7 @@ NODE_COLUMNS = (
     *("mined", "kept", "share", "share_expected"),
 )
 BLOCK_COLUMNS = (
-    *("height", "miner", "at", "best", "seen", "t50", "t90"),
+    *("height", "miner", "at", "best", "undecided", "seen", "t50", "t90"),
     *("id", "parent", "data", "nonce", "fields"),
 )
 
@@ -335,6 +335,7 @@ class Simulation:
     def blocks(self) -> Rows[object]:
         """A row for each block of the tree. It is `best` if its branch has the most work.
 
+        Otherwise it is stale, or `undecided` while its branch ties with the best one.
         `seen` nodes have got it: half of all after `t50` seconds, and nine in ten after `t90`.
         The `data` of a peer's block has a line for each transaction, and its `target` is in hex.
         """
