@@ -220,3 +220,14 @@ def test_each_hue_has_readable_text_and_differs_from_the_others_also_with_colour
     if scheme == "light":
         for number, hue in enumerate(drawn):
             assert _contrast(hue, svg.FILLS[svg.label_kind_on(number)]) >= 4.5, number
+
+
+def test_a_page_says_if_its_nodes_differ_from_real_ones(stage: Stage, visit: Visit) -> None:
+    simulation = Simulation("pool", nodes=40, traffic=False)
+    for words in ("", "Unlike in a real network, shards and timeouts take 2 times as long."):
+        picture = json.loads(simulation._fleet.feed.whole())
+        stage.tell(picture["at"], picture["set"])
+        remark = visit(width=390).locator("#remark")
+        expect(remark).to_have_text(words)
+        expect(remark).to_be_in_viewport(ratio=1) if words else expect(remark).to_be_hidden()
+        simulation._fleet.adapt_to_page()
