@@ -145,6 +145,7 @@ def compare_pool(compare: Compared, outside: Outside, leases: Leases, now) -> No
     compare(now, miners_idle=len(miners) - len(busy), miners_silent=0, slots=len(miners), workers=0)
     compare(now, rates={"sha256": roughly(sum(RATES))}, leases=len(leases.open))
     compare(now, jobs=1, jobs_accepted=1, jobs_finished=0, answers_kept=0, jobs_set_aside=0)
+    compare(now, answers_restored=0)
     compare(
         now, results=len(leases.searched), audits_passed=len(leases.results) - len(leases.searched)
     )
