@@ -170,10 +170,13 @@ class Student:
 def port(tmp_path_factory) -> Iterator[int]:
     root = tmp_path_factory.mktemp("site")
     building = runpy.run_path(str(ROOT / "docs" / "play.py"))
+    failure = ""
     try:
         building["downloads"]()
     except building["BuildError"] as error:
-        lacks("browser", str(error))
+        failure = str(error)
+    if failure:  # Not in the handler: pytest cannot print the frames of `run_path`.
+        lacks("browser", failure)
     building["build"](root / "course" / "week 1" / "play")
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(Files, directory=str(root))) as server:
         source = f"http://127.0.0.1:{server.server_port}/course/week 1/play/"
