@@ -85,7 +85,7 @@ def compare_page(compare: Compared, outside: Outside, disks: Disks, *, downloads
     [tip] = set(disks.tips.values())
     best, nodes = disks.chain(tip), outside.table("nodes")
     totals = outside.table("block_totals")["totals"]
-    compare(totals, blocks=len(disks.first), stale=len(disks.first) - len(best))
+    compare(totals, blocks=len(disks.first), stale=len(disks.first) - len(best), undecided=0)
     for name, block in disks.first.items():
         row = outside.table("blocks")[name]
         times = [each.at - block.at for each in disks.stored if each.id == name]
