@@ -249,7 +249,7 @@ async def for_a_page(network, nodes, folder):
 )
 async def test_a_page_says_how_its_nodes_differ(network, nodes, changed, words, tmp_path):
     fleet = (await for_a_page(network, nodes, tmp_path)).fleet
-    assert fleet.settings.values == changed
+    assert fleet.changed_settings.values == changed
     assert words in fleet.about().remark
     assert bool(fleet.about().remark) == bool(changed)
 

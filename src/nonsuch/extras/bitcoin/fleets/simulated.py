@@ -37,7 +37,7 @@ class BitcoinSimulation(BitcoinFleet, SimulatedFleet):
 
     def reduce_messages(self, factor: float) -> str:
         """See `SimulatedFleet`."""
-        self.settings.stretch(factor, "share_seconds", "idle_seconds")
+        self.changed_settings.stretch(factor, "share_seconds", "idle_seconds")
         return f"a miner needs {factor:g} times as long for a share"
 
     def prepare(self) -> None:
@@ -56,14 +56,14 @@ class BitcoinSimulation(BitcoinFleet, SimulatedFleet):
         if member.role == "miner":
             honest = StratumMiner(Login(stratum_user(member.name)), self.world.new_rng())
             return BitcoinCheat(honest) if member.name in self.liars else honest
-        pool = StratumPool(self.settings.apply(self._pool_settings()), self.world.new_rng())
+        pool = StratumPool(self.changed_settings.apply(self._pool_settings()), self.world.new_rng())
         self._follower: Follower = Follower(self.node, member.name, pool)
         seconds = max(1.0, self._speed / LOOKS)
         self.keep_reporting(member.name, pool, seconds, lambda now: [pool.statistics(now)])
         return pool
 
     def _pool_settings(self) -> PoolSettings:
-        share_seconds = self.settings.seconds("share_seconds")
+        share_seconds = self.changed_settings.seconds("share_seconds")
         difficulty = max(DIFFICULTY_MIN, self.hashes / self.nodes * share_seconds / HASHES)
         return PoolSettings(
             chain="regtest",

@@ -34,7 +34,7 @@ class ContestSimulation(DirectedFleet, SimulatedFleet):
         # Bits that adapt are never fewer than 12, which is too many for a fast simulation.
         bits = round(math.log2(self.target.work))
         settings = ContestSettings(zero_bits=bits, task=MINE, marks_all=True)
-        contest = Contest(self.settings.apply(settings), self.world.new_rng())
+        contest = Contest(self.changed_settings.apply(settings), self.world.new_rng())
         self.keep_reporting(PLAN.hub, contest, self._speed / LOOKS, partial(reports_of, contest))
         return contest
 

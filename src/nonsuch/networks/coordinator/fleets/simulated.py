@@ -24,6 +24,6 @@ class CoordinatorSimulation(SimulatedFleet):
         if member.name in self.liars:
             return CoordinatorCheat("lazy", rng)
         if member.role == "agent":
-            return Agent(self.settings.apply(AgentSettings()), rng)
-        settings = self.settings.apply(CoordinatorSettings(target=self.target))
+            return Agent(self.changed_settings.apply(AgentSettings()), rng)
+        settings = self.changed_settings.apply(CoordinatorSettings(target=self.target))
         return Coordinator(settings, rng, ORIGIN_SECONDS)

@@ -28,8 +28,8 @@ class GossipSimulation(SimulatedFleet):
 
     def reduce_messages(self, factor: float) -> str:
         """If echoes are rare, all miners would seem silent, and would call each other."""
-        self.settings.stretch(factor, "echo_seconds")
-        self._has_rare_echoes = 2 * self.settings.seconds("echo_seconds") > SILENT_SECONDS
+        self.changed_settings.stretch(factor, "echo_seconds")
+        self._has_rare_echoes = 2 * self.changed_settings.seconds("echo_seconds") > SILENT_SECONDS
         calls = ", and fetches no blocks over TCP" if self._has_rare_echoes else ""
         return f"a miner waits {factor:g} times as long until it repeats its tip{calls}"
 
@@ -47,7 +47,7 @@ class GossipSimulation(SimulatedFleet):
             uniform=not calls,
             calls=calls,
         )
-        return Miner(self.settings.apply(settings))
+        return Miner(self.changed_settings.apply(settings))
 
     def add_machine(self, member: Member) -> None:
         """See `SimulatedFleet`."""

@@ -49,7 +49,7 @@ class PeerSimulation(SimulatedFleet):
 
     def reduce_messages(self, factor: float) -> str:
         """See `SimulatedFleet`."""
-        self.settings.stretch(factor, "heartbeat_seconds", "silent_seconds")
+        self.changed_settings.stretch(factor, "heartbeat_seconds", "silent_seconds")
         return f"a peer waits {factor:g} times as long between heartbeats, and for a silent peer"
 
     def prepare(self) -> None:
@@ -62,7 +62,7 @@ class PeerSimulation(SimulatedFleet):
 
     def core(self, member: Member) -> Core:
         """See `SimulatedFleet`."""
-        settings = self.settings.apply(self._settings_of(member))
+        settings = self.changed_settings.apply(self._settings_of(member))
         self._peers[member.name] = honest = Peer(settings, self.world.new_rng(), ORIGIN_SECONDS)
         return self._cheat(honest) if member.name in self.liars else honest
 

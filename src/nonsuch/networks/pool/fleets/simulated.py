@@ -44,12 +44,12 @@ class PoolSimulation(PoolFleet, SimulatedFleet):
 
     def reduce_messages(self, factor: float) -> str:
         """See `SimulatedFleet`."""
-        self.settings.stretch(factor, "shard_seconds", "lease_seconds", "idle_seconds")
+        self.changed_settings.stretch(factor, "shard_seconds", "lease_seconds", "idle_seconds")
         return f"shards and timeouts take {factor:g} times as long"
 
     @cached_property
     def _pool_settings(self) -> PoolSettings:
-        return self.settings.apply(PoolSettings())
+        return self.changed_settings.apply(PoolSettings())
 
     @property
     def _client_hello(self) -> Hello:

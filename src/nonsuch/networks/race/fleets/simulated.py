@@ -53,7 +53,7 @@ class RaceSimulation(RaceFleet, SimulatedFleet):
         """A race has few messages, but its ledger server would refuse nodes."""
         if not self._is_keeper_too_small():
             return ""
-        self.settings.change({"connections_max": CONNECTIONS_PER_NODE * self.nodes_max})
+        self.changed_settings.change({"connections_max": CONNECTIONS_PER_NODE * self.nodes_max})
         return f"the ledger server takes more than {KeeperSettings().connections_max} nodes"
 
     def prepare(self) -> None:
@@ -65,7 +65,7 @@ class RaceSimulation(RaceFleet, SimulatedFleet):
             )
 
     def _is_keeper_too_small(self) -> bool:
-        return self.nodes > self.settings.apply(KeeperSettings()).connections_max
+        return self.nodes > self.changed_settings.apply(KeeperSettings()).connections_max
 
     def local(self, member: Member) -> FileOwner | None:
         """See `SimulatedFleet`."""
@@ -75,12 +75,12 @@ class RaceSimulation(RaceFleet, SimulatedFleet):
         """See `SimulatedFleet`."""
         level = SIMULATED_DIFFICULTY
         if member.role == "keeper":
-            return Keeper(self.settings.apply(KeeperSettings(difficulty=level)))
+            return Keeper(self.changed_settings.apply(KeeperSettings(difficulty=level)))
         # Its ledger entries have the same times as the dashboard.
         settings = RaceSettings(
             name=member.name, difficulty=level, has_keeper=True, zone=datetime.UTC
         )
-        return RaceNode(self.settings.apply(settings), self.world.new_rng())
+        return RaceNode(self.changed_settings.apply(settings), self.world.new_rng())
 
     def send(self, payment: Payment) -> str:
         """Send it to all nodes, each from its own client."""
