@@ -226,3 +226,31 @@ def test_the_keys_of_the_timeline_work_unless_the_focus_needs_them(
     theme.press("End")
     assert stage.next_asked() == ("/api/replay", {"at": 2**53 - 1})
     assert stage.asked.empty()
+
+
+def test_after_a_click_on_kill_space_pauses(stage: Stage, visit: Visit) -> None:
+    stage.tell(STARTED + 33, chain(watched={"begin": STARTED, "virtual": True}))
+    page = visit(anew=True)
+    kill = page.locator(".kill").first
+    kill.click()
+    assert stage.next_asked()[0].endswith("/kill")
+    page.keyboard.press("Space")
+    assert stage.next_asked() == ("/api/replay", {"paused": True})
+    assert_nothing_more_was_asked(stage, page)
+
+
+@pytest.mark.parametrize(
+    ("picture", "field", "name"), [(pool, "message", "Submit"), (race, "text", "Send")]
+)
+def test_a_late_second_click_sends_no_example_and_ends_the_old_answer(
+    stage: Stage, visit: Visit, picture, field: str, name: str
+) -> None:
+    stage.tell(STARTED + 33, picture())
+    page = visit(anew=True)
+    page.locator(f"input[name={field}]").fill("My own")
+    button(page, name).click()
+    stage.next_asked()
+    expect(page.locator("#answer")).to_be_visible()
+    button(page, name).click()  # It waits until the button has rested.
+    assert page.locator("#answer").is_hidden()
+    assert_nothing_more_was_asked(stage, page)

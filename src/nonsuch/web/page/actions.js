@@ -19,6 +19,7 @@ const SHOWN_SECONDS = 6;
 export function actions(box) {
   let timer = 0;
   watchPresses();
+  addEventListener("invalid", () => (box.hidden = true), true); // a form has refused the next request itself
 
   /** @param {string} text @param {boolean} good */
   function show(text, good) {

@@ -1,7 +1,7 @@
 // @ts-check
 /** The form for a transaction, in networks that have them. Without a text, it sends its example. */
 
-import { complain, html } from "../dom.js";
+import { complain, html, put } from "../dom.js";
 import { count } from "../format.js";
 
 const TEXT_BYTES_MAX = 65_536; // as in `nonsuch.web.actions`
@@ -13,6 +13,13 @@ export function lengthFault(noun, text, charactersMax) {
     ? [[...text].length, charactersMax, "characters"]
     : [new TextEncoder().encode(text).length, TEXT_BYTES_MAX, "bytes"];
   return length > most ? `The ${noun} has ${count(length)} ${unit}. Shorten it to at most ${count(most)}.` : "";
+}
+
+/** Empty a field whose text was sent. After a text of the user's own, a late click must not send the example.
+ * @param {HTMLInputElement} input @param {string} typed */
+export function clearSent(input, typed) {
+  if (typed) put(input, { placeholder: null, required: true });
+  if (input.value === typed) input.value = "";
 }
 
 /**
@@ -37,7 +44,7 @@ export function transaction({ act }, { fields = [], send = (text) => act("/api/t
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     const typed = text.value;
-    if ((await send(typed || text.placeholder)) && text.value === typed) text.value = "";
+    if (await send(typed || text.placeholder)) clearSent(text, typed);
   });
   return form;
 }

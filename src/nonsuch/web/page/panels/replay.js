@@ -41,8 +41,9 @@ function named(made, name) {
 
 /** Whether the element with the focus has its own use for this key. @param {KeyboardEvent} event */
 function isForFocus({ target, key, defaultPrevented }) {
-  const widgets = `input, select, textarea, dialog, [popover], .scroll${key === " " ? ", button, summary" : ""}`;
-  return defaultPrevented || /** @type {Element} */ (target).closest(widgets) !== null;
+  const focus = /** @type {Element} */ (target);
+  if (defaultPrevented || focus.closest("input, select, textarea, dialog, [popover]")) return true;
+  return focus.matches(key === " " ? ".scroll, button, summary" : ".scroll");
 }
 
 /** @type {import("../views.js").Part} */
@@ -59,6 +60,12 @@ export function replay({ store, act, ask }, root) {
   for (const one of [back, step, now]) put(one, { "data-repeats": true });
   const slider = html("input", { type: "range", min: 0, step: 0.01, input: moved });
   addEventListener("keydown", pressed);
+  // A click leaves the focus on its button, where Space would undo a kill instead of pausing.
+  let clicked = /** @type {HTMLElement | null} */ (null);
+  addEventListener("click", ({ target, detail }) => {
+    clicked = detail ? /** @type {Element} */ (target).closest("button") : null;
+  });
+  addEventListener("focusout", () => (clicked = null));
   const marks = html("div", { class: "marks", "aria-hidden": "true" }); // keys and a button reach them too
   const first = html("span", { class: "first" });
   const [current, total] = [html("span"), html("span", { class: "total" })];
@@ -122,7 +129,8 @@ export function replay({ store, act, ask }, root) {
       ".": () => step.click(),
     };
     if (root.hidden || !keys[event.key] || event.ctrlKey || event.metaKey || event.altKey) return;
-    if (event.target !== slider && isForFocus(event)) return;
+    if (event.target === clicked) clicked?.blur();
+    else if (event.target !== slider && isForFocus(event)) return;
     event.preventDefault();
     keys[event.key]();
   }

@@ -4,7 +4,7 @@
 import { mayAct } from "nonsuch/actions.js";
 import { complain, html, put, say } from "nonsuch/dom.js";
 import { amount, count, seconds, speedOf, wholeOf } from "nonsuch/format.js";
-import { lengthFault } from "nonsuch/draw/transaction.js";
+import { clearSent, lengthFault } from "nonsuch/draw/transaction.js";
 import { workingMiners } from "./job.js";
 import { rangeFor } from "./range.js";
 
@@ -64,10 +64,11 @@ export function form({ store, act, ask }, sent) {
   message.addEventListener("input", () => complain(message, lengthFault("message", message.value)));
   root.addEventListener("submit", async (event) => {
     event.preventDefault();
-    const job = { message: message.value || message.placeholder, zeros: numberIn(zeros), upto: numberIn(upto) };
+    const typed = message.value;
+    const job = { message: typed || message.placeholder, zeros: numberIn(zeros), upto: numberIn(upto) };
     const isSent = job.zeros ? act("/api/jobs/target", job) : act("/api/jobs", { ...job, upto: job.upto ?? proposed });
     if (!(await isSent)) return;
-    if (message.value === job.message) message.value = "";
+    clearSent(message, typed);
     sent();
     ask();
   });
