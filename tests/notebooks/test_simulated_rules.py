@@ -95,6 +95,15 @@ def test_a_target_replaces_that_of_the_interval():
     assert len(network.blocks()) == pytest.approx(100, abs=35)
 
 
+def test_peers_with_coins_begin_with_the_block_seconds_of_their_settings():
+    arguments = {"settings": {"block_seconds": 2}}, {"interval": 2}, {}
+    networks = [Simulation("peer", nodes=2, coins=True, **each) for each in arguments]
+    for network in networks:
+        network.run(20)
+    by_setting, by_argument, usual = (network.blocks()[0]["target"] for network in networks)
+    assert by_setting == by_argument != usual
+
+
 @pytest.mark.parametrize(("settings", "tips"), [(None, 1), ({"calls": False}, 2)])
 def test_gossip_miners_use_tcp_if_no_datagram_arrives(settings, tips):
     network = Simulation(rate=[20, 20], interval=5, delay=0.01, settings=settings)
@@ -171,6 +180,7 @@ def test_a_race_warns_if_its_ledger_server_refuses_nodes():
         ("gossip", {"settings": {"name": "a"}}, "sets each node's 'name' itself: choose from"),
         ("gossip", {"settings": {"target": 2**250}}, "needs the type Target, not 1809"),
         ("gossip", {"settings": {"target": 1}, "interval": 5}, "leave out one of the two"),
+        ("gossip", {"settings": {"interval": 2}}, "write interval=…, outside settings"),
         ("gossip", {"neighbours": 1}, "neighbours must be from 2 to 1,000, not 1"),
         ("gossip", {"neighbours": "many"}, "a number or \"all\", not 'many'"),
         ("peer", {"nodes": 70, "neighbours": "all"}, "can call at most 64 neighbours, not 69"),

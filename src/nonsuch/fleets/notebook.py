@@ -53,6 +53,9 @@ INTERVAL_SECONDS_MIN, INTERVAL_SECONDS_MAX = 0.1, 3600.0
 SEED_BITS_MAX = 4096
 """A seed is part of titles and of a genesis block."""
 
+ARGUMENTS = ("interval", "rate", "delay", "neighbours", "coins")
+"""Arguments of `Simulation` that people may take for settings."""
+
 NODE_COLUMNS = (
     *("name", "role", "state", "lies", "rate", "height", "tip"),
     *("mined", "kept", "share", "share_expected"),
@@ -80,8 +83,9 @@ class Simulation:
     - `neighbours` is the number of links of each peer or gossip miner, or `"all"`. The default is
       8. With few links, a block needs several hops; a study links all miners.
     - `settings` changes the nodes' own defaults, as in `{"shard_seconds": 0.5}`. The error for an
-      unknown name lists all names. Only the difficulty is not that of real nodes: the target
-      follows from `rate` and `interval`, and a race has the `difficulty` 1.
+      unknown name lists all names, and the file `settings.py` of each network explains them. Only
+      the difficulty is not that of real nodes: the target follows from `rate` and `interval`, and
+      a race has the `difficulty` 1.
     - With `traffic`, the network gives itself jobs or transactions.
     - With `coins`, peers take signed payments; see `pay` and `balances`.
 
@@ -442,6 +446,8 @@ def _validate_settings(values: object, interval: float | None) -> Mapping[str, o
         return {}
     if not isinstance(values, Mapping):
         raise LocalError(f"the settings must be a dict of names and values, not {_quote(values)}")
+    if name := next((name for name in ARGUMENTS if name in values), None):
+        raise LocalError(f"{name} is an argument of Simulation: write {name}=…, outside settings")
     if "target" in values and interval is not None:
         raise LocalError("the target decides the interval: leave out one of the two")
     return values

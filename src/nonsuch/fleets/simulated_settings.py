@@ -70,5 +70,5 @@ def _as_type(value: object, hint: object, name: str) -> object:
         strict = isinstance(value, str)
         return msgspec.convert(plain_number(value), hint, strict=strict, builtin_types=(bytes,))
     except msgspec.ValidationError:
-        kind = hint.__name__ if isinstance(hint, type) else hint
+        kind = hint.__name__ if isinstance(hint, type) else str(hint).removeprefix("typing.")
         raise LocalError(f"the setting {name} needs the type {kind}, not {value!r:.80}") from None

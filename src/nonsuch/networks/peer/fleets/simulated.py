@@ -107,6 +107,11 @@ class CoinSimulation(CoinFleet, PeerSimulation):
     def prepare(self) -> None:
         """See `SimulatedFleet`."""
         super().prepare()
+        if {"block_seconds", "target"} & self.changed_settings.values.keys() == {"block_seconds"}:
+            # The adjustment would need hundreds of blocks to reach that interval.
+            self.interval = self.changed_settings.seconds("block_seconds")
+            self.target = Target.from_work(max(2, int(self.hashes * self.interval)))
+            self._update_about(block_seconds=self.interval)
         rng = self.world.new_rng()
         self._open_wallets(lambda _: Wallet(rng.randbytes(KEY_BYTES)), rng)
         if self._about.control:
