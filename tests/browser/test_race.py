@@ -140,5 +140,5 @@ def test_races_are_counted_though_their_rows_have_gone(stage: Stage, visit: Visi
     stage.tell(STARTED + 21, {**tables, "nodes": nodes, "race_totals": totals})
     page = visit()
     expect(page.locator(".wins")).to_have_text(["500 wins"] * 3)
-    for text in ("1,501 races so far, 1 under way.", "The ledger's entry 1,500"):
+    for text in ("1,501 races since the start, 1 under way.", "The ledger's entry 1,500"):
         expect(page.get_by_text(text, exact=True)).to_be_visible()

@@ -19,6 +19,7 @@ from nonsuch.web import recording as recording_module
 from nonsuch.web import rows
 from nonsuch.web.fleet import UnknownNode, Unsupported
 from nonsuch.web.observations import Observation
+from nonsuch.web.picture import Picture
 from nonsuch.web.recording import read_recording
 from nonsuch.work.presets import plain
 from tests.helpers.parts import simulated_of
@@ -493,6 +494,12 @@ async def test_a_recording_that_begins_late_has_all_nodes(tmp_path: Path) -> Non
         ("process started", "miner-3"),
     ]
     assert recording[5].values["lies"] is True
+    replayed = Picture(pool.fleet.about())
+    for number in range(6):
+        replayed.fold(recording[number])
+    sentences = [row.text for row in replayed.board.sentence_rows.rows.values()]
+    assert sentences
+    assert not any("started" in text for text in sentences)
     assert not recording.damage
     await pool.fleet.close()
 

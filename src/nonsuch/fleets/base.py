@@ -440,7 +440,8 @@ class ControlledFleet(Fleet, ABC):
     def _current_state_facts(self) -> Iterator[object]:
         for member in self._members.values():
             life = self._node_states[member.name]
-            yield _started_fact(member, lies=member.name in self.liars)
+            started = _started_fact(member, lies=member.name in self.liars)
+            yield msgspec.structs.replace(started, earlier=True)
             if member.name in self._cut:
                 yield fleet.NodeCut(member.name)
             if life == "dead":

@@ -44,7 +44,8 @@ class _NodeFact(Fact, frozen=True):
 class ProcessStarted(_NodeFact, frozen=True):
     """A node was started, or started `again`. `rate` is that of a simulated machine.
 
-    It connects to the nodes in `calls`. A `counted` node reports when it searches.
+    It connects to the nodes in `calls`. A `counted` node reports when it searches. A
+    recording begins with the nodes that were started `earlier`.
     """
 
     role: str
@@ -54,6 +55,7 @@ class ProcessStarted(_NodeFact, frozen=True):
     again: bool = False
     calls: tuple[str, ...] = ()
     counted: bool = False
+    earlier: bool = False
 
 
 class ProcessReady(_NodeFact, frozen=True):

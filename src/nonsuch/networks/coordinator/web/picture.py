@@ -91,7 +91,7 @@ class CoordinatorPart(Part):
         self._start_round(now, fact.height + 1, fact.tip)
         if fact.blocks:
             blocks = plural(fact.blocks, "block")
-            text = f"{now.node} read {blocks} from disk, up to {fact.height:,}."
+            text = f"{now.node} read {blocks} from disk, up to height {fact.height:,}."
             self._board.notify(now.at, now.node, text)
 
     def _on_agent_joined(self, now: Observation, fact: facts.AgentJoined) -> None:

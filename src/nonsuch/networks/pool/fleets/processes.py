@@ -91,8 +91,7 @@ class PoolProcesses(PoolFleet, ProcessFleet):
         return {}
 
     async def _submit_job(self, job: Submit) -> None:
-        if "pool" not in self.running:
-            raise LocalError("the pool is not running: restart it, then submit the job again")
+        self._check_awake("pool")
         if len(self._clients) >= TASKS_MAX:
             raise LocalError(f"{TASKS_MAX} jobs are open: cancel one, or wait until one ends")
 

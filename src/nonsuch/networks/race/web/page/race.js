@@ -63,7 +63,7 @@ function timeTables({ store }) {
     show(rows) {
       root.hidden = !rows.length; // A keeper knows entries, but not when a race begins.
       const open = rows.filter(([, row]) => !row.winner).length;
-      say(summary, `${plural(store.totals("race").races ?? 0, "race")} so far, ${count(open)} under way.`);
+      say(summary, `${plural(store.totals("race").races ?? 0, "race")} since the start, ${count(open)} under way.`);
       sync(list, rows.slice(0, SHOWN), ([key]) => key, make, update);
     },
   };
