@@ -73,7 +73,7 @@ class Scene(NamedTuple):
 
 
 JOB: dict[str, object] = {"message": "Your transaction data", "upto": 3_000_000_000}
-SIMULATION = ["--sim", "--nodes", "40", "--speed", "20", "--seed", "1"]
+SIMULATION = ["--sim", "--nodes", "40", "--speed", "20", "--seed", "4"]
 
 CLASS = (
     *("Anna Müller", "Anna Meyer", "Chloé Roux", "Dmitri Volkov", "Emre Kaya", "Fatima Haddad"),
@@ -113,7 +113,7 @@ SCENES = {
     ),
     "race": Scene(["--network", "race"], [], When("ledger", 4)),
     "coordinator": Scene(["--network", "coordinator", "--nodes", "3"], [], When("rounds", 12)),
-    "simulation": Scene(["--network", "gossip", *SIMULATION], [], When("blocks", 40)),
+    "simulation": Scene(["--network", "gossip", *SIMULATION], [], When("blocks", 10)),
     "history": Scene(
         ["selfish", "--attacker", "0.35", "--history", "1000000"],
         [],
