@@ -100,7 +100,7 @@ def test_a_history_is_the_same_on_every_machine() -> None:
     assert zlib.crc32(text.encode()) == HISTORY
 
 
-HISTORY = 2105968225
+HISTORY = 1515826005
 
 
 def test_only_the_world_plays_what_this_engine_cannot() -> None:
