@@ -6,7 +6,7 @@ import random
 
 import msgspec
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
@@ -711,6 +711,7 @@ def test_an_idle_miner_takes_over_an_audit_that_another_is_slow_to_do() -> None:
 
 
 @given(st.integers(1, 10**6), st.integers(1, 10**4), st.floats(1e-9, 1))
+@example(count=6, rate=1, fraction=1.0)
 def test_pieces_are_cut_for_those_who_audit(count: int, rate: int, fraction: float) -> None:
     miners = ConnectedMiners()
     audit_queue = AuditQueue(PIECES, miners)
@@ -720,8 +721,10 @@ def test_pieces_are_cut_for_those_who_audit(count: int, rate: int, fraction: flo
         suspect, Job(JobOpened("job", FORM, 0, 10**15, None), 0.0), count, fraction
     )
     assert 1 <= pieces <= count
-    if fraction == 1 or count < 2 * rate:
+    if count < 2 * rate:
         assert pieces == 1
+    elif fraction == 1:
+        assert pieces == max(1, count // (3 * rate)), "as few as a slow auditor can search"
     else:
         chance = min(1.0, fraction * pieces)
         assert chance * count / pieces <= 2 * fraction * count, "no more than was asked for"
