@@ -178,6 +178,11 @@ def test_the_scenarios_notice_if_a_further_miner_slows_jobs(monkeypatch):
         list(map(check_further_miner, range(40)))
 
 
+@pytest.mark.parametrize("seed", [125, 662, 19946454])
+def test_the_pool_learns_the_distance_of_a_miner_whose_leases_are_never_small(seed):
+    check_further_miner(seed)
+
+
 def test_the_pool_audits_a_short_job_sooner_than_a_distant_miner():
     pool = mixed_pool(audit=1)
     before = pool.world.core("pool").counts["audits"]

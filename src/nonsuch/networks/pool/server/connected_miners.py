@@ -324,11 +324,15 @@ class ConnectedMiners:
         rate = max(speed.rate_for(job), self.rate_of(job.function).usual_rate)
         rate = rate if job.function else max(rate, speed.hint / max(1, speed.slots))
         seconds = (count or lease.stop - lease.start) / rate if rate else math.inf
+        lag = now - lease.leased_at - seconds
         if seconds < SMALL_SECONDS:
-            lag = now - lease.leased_at - seconds
             if lease.stands_for and lease.miner.results > 1:
                 lag = min(lag, speed.lag_seconds)  # A wait for a compiler is no distance.
             self.set_lag(lease.miner, lag if count else max(lag, speed.lag_seconds))
+        elif lease.stands_for and not count:
+            # At a low hash rate, no lease of a trial is small, and each short job would wait for
+            # one. If this lag is too high, a ping corrects it.
+            self.set_lag(lease.miner, max(lag, speed.lag_seconds))
 
     def set_lag(self, miner: MinerRecord, seconds: float) -> None:
         """Change the lag of a miner, if that counts in the sums."""
