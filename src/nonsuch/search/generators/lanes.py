@@ -12,6 +12,8 @@ that of one version, and still fits into the processor's cache.
 What depends on the lane alone is not computed, but read from a table (`Field.kernel_tables`). That
 is the message schedule of SHA-1, a sixth of its work. The same holds for what depends only on a
 block of the tail (`Layout.tail_blocks`).
+
+With several stages, one pass works on several batches (`stages.py`).
 """
 
 from __future__ import annotations
@@ -31,6 +33,7 @@ from nonsuch.search.generators.graph import (
 )
 from nonsuch.search.generators.hashes.sha256 import ROUNDS, SHA256
 from nonsuch.search.generators.scan_loop import ScanJob, loop_over_endings, scan_module
+from nonsuch.search.generators.stages import Frames, schedule
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.vector_ir import (
     Names,
@@ -44,29 +47,37 @@ WRITTEN_OUT_MAX = 2
 """Up to this many blocks, SHA-256 is some percent faster without loops over its rounds."""
 
 
-def lanes_module(layout: Layout, lanes: int, ways: int, ternary: bool) -> str:
+def is_short(layout: Layout) -> bool:
+    """Whether its rounds are few enough to be written out. Stages cannot cut a loop."""
+    return layout.blocks + layout.double <= WRITTEN_OUT_MAX and not layout.stem_words
+
+
+def lanes_module(layout: Layout, lanes: int, ways: int, ternary: bool, stages: int = 1) -> str:
     """LLVM IR of `scan` for this layout: `ways` vectors of `lanes` nonces a batch.
 
-    `ternary` is for AVX-512, whose three-input logic is used by name.
+    `ternary` is for AVX-512, whose three-input logic is used by name. Several `stages` need a
+    layout that `is_short`.
     """
+    assert stages == 1 or is_short(layout)
     if layout.stem_words:
         layout = replace(layout, vary=layout.stem_words)
         graph, state = layout.traced_stem(ternary=ternary)
         stems = _StemScan(layout, graph, lanes, ways)
         return _module_of(stems, stems.stops(state), ternary)
-    is_short = layout.blocks + layout.double <= WRITTEN_OUT_MAX
     # Only rounds that are written out can skip zeros. For several ways, that is too much code.
     zeros = layout.zero_words > 0 and ways == 1
-    loops = not (zeros or (is_short and layout.algorithm.whole is SHA256))
+    loops = not (zeros or stages > 1 or (is_short(layout) and layout.algorithm.whole is SHA256))
     tabled = layout.reads_table(ternary=ternary)
     graph, output = layout.traced(
         ternary=ternary, tabled=tabled, loops=loops, tail=True, zeros=zeros
     )
-    scan = (LaneScan if layout.versions == 1 else _VersionsScan)(layout, graph, lanes, ways)
-    return _module_of(scan, scan.set(f"icmp ne i{lanes} {scan.low_lanes(output)}, 0"), ternary)
+    kind = _StagedScan if layout.versions == 1 else _VersionsScan
+    scan = kind(layout, graph, lanes, ways, stages)
+    candidate = scan.set(f"icmp ne i{lanes} {scan.low_lanes(output)}, 0")
+    return _module_of(scan, candidate, ternary, lag=stages - 1)
 
 
-def _module_of(scan: LaneScan, candidate: str, ternary: bool) -> str:
+def _module_of(scan: LaneScan, candidate: str, ternary: bool, lag: int = 0) -> str:
     lanes, bits = scan.lanes, scan.bits
     return scan_module(
         entry=scan.entry,
@@ -74,6 +85,7 @@ def _module_of(scan: LaneScan, candidate: str, ternary: bool) -> str:
         varying=scan.varying,
         candidate=candidate,
         batch=lanes * scan.ways,
+        lag=lag,
         attributes=vector_attributes(lanes, bits),
         declarations=[*vector_declarations(lanes, bits, ternary=ternary), *scan.tables],
     )
@@ -99,7 +111,7 @@ class LaneScan(Vectors):
         self._narrow = f"<{lanes} x i32>"
         self.uniform: list[str] = []
         self.varying = self.lines
-        self._first_lanes = [self.set(f"add i64 %lane, {way * lanes}") for way in range(ways)]
+        self._first_lanes = self._lanes_from("%lane")
 
     def name(self, operand: Operand) -> Names:
         """The vectors of a constant, or of a node that was written."""
@@ -124,6 +136,9 @@ class LaneScan(Vectors):
         """Write all that the output needs. Returns a bit for each lane: whether a word is low."""
         self.emit(self._needed_nodes(output))
         return self._compare_with_limit(output, "0")
+
+    def _lanes_from(self, lane: str) -> Names:
+        return [self.set(f"add i64 {lane}, {way * self.lanes}") for way in range(self.ways)]
 
     def _needed_nodes(self, output: Reference) -> list[int]:
         alone, self._tabled = self._graph.of_lanes(output)
@@ -212,21 +227,80 @@ class _StemScan(LaneScan):
         return flags
 
 
-class _VersionsScan(LaneScan):
+class _StagedScan(LaneScan):
+    """Writes the varying nodes of several stages in turn. One stage is a plain `LaneScan`."""
+
+    def __init__(self, layout: Layout, graph: Graph, lanes: int, ways: int, stages: int) -> None:
+        super().__init__(layout, graph, lanes, ways)
+        self._stages, self._stage = stages, 0
+        self._stage_of: dict[int, int] = {}
+        self._loaded: dict[tuple[int, int], Names] = {}
+
+    def name(self, operand: Operand) -> Names:
+        """The vectors of a word for the batch that is in the current stage."""
+        if not is_varying(operand) or self._stage_of.get(operand.node, 0) == self._stage:
+            return super().name(operand)
+        if (key := (operand.node, self._stage)) not in self._loaded:
+            self._loaded[key] = self._frames.load(*key, self._version_of(operand.node))
+        return self._loaded[key]
+
+    def emit(self, nodes: Iterable[int]) -> None:
+        """Write these nodes, each for the batch that is in its stage."""
+        for index in nodes:
+            if (stage := self._stage_of.get(index)) is None:
+                super().emit([index])
+                continue
+            self._stage, self._first_lanes = stage, self._stage_lanes[stage]
+            super().emit([index])
+            self._frames.store(index, stage, self._version_of(index), self._written[index])
+
+    def _needed_nodes(self, output: Reference) -> list[int]:
+        needed, nodes = super()._needed_nodes(output), self._graph.nodes
+        if self._stages == 1:
+            return needed
+        sources = {
+            n: [] if n in self._tabled else [o.node for o in nodes[n].operands if is_varying(o)]
+            for n in needed
+            if nodes[n].kind is Kind.VARYING
+        }
+        self._stage_of = stage_of = schedule(self._graph, sources, self._stages)
+        kept = {source for n in sources for source in sources[n] if stage_of[source] < stage_of[n]}
+        self._frames = Frames(self, self._stages, sorted(kept), self._layout.versions)
+        self._stage_lanes = [*map(self._lanes_in_stage, range(self._stages))]
+        return [*(index for index in needed if index not in stage_of), *stage_of]
+
+    def _lanes_in_stage(self, stage: int) -> Names:
+        """At both ends of a row, a stage has no batch. It must not read outside the tables then."""
+        lane = self.set(f"sub i64 %lane, {stage * self.lanes * self.ways}")
+        is_in_row = self.set(f"icmp ult i64 {lane}, %lane_stop")
+        return self._lanes_from(self.set(f"select i1 {is_in_row}, i64 {lane}, i64 0"))
+
+    def _version_of(self, _index: int) -> str:
+        """The version in whose part of a frame this node waits."""
+        return "0"
+
+    def _emit_fence(self, name: str) -> str:
+        """Also keep the order. To save registers, LLVM would write one stage after the other."""
+        if self._stage_of and self.lines is self.varying:
+            return self.in_register(self.vector, name, "v")
+        return super()._emit_fence(name)
+
+
+class _VersionsScan(_StagedScan):
     """The same for several midstates. Their uniform words are in a table, written once a row."""
 
     def low_lanes(self, output: Reference) -> str:
         """Write what the versions share, and the loops; the result is about all versions."""
         nodes, versions = self._graph.nodes, self._layout.versions
         needed = self._needed_nodes(output)
-        own: dict[int, list[int]] = {}
-        for index in needed:
+        own = self._own = dict[int, list[int]]()
+        for index in sorted(needed):
             used = [ref.node for ref in nodes[index].operands if isinstance(ref, Reference)]
             if nodes[index].operation.startswith("state ") or any(node in own for node in used):
                 own[index] = used
         self.emit(index for index in needed if index not in own)
         uniform = [index for index in own if nodes[index].kind is Kind.UNIFORM]
-        varying = [index for index in own if nodes[index].kind is Kind.VARYING]
+        varying = [index for index in needed if index in own and nodes[index].kind is Kind.VARYING]
         kept = sorted({node for index in varying for node in own[index]}.intersection(uniform))
         table, size = self.local(self.vector, versions * len(kept)), self.size
 
@@ -237,13 +311,16 @@ class _VersionsScan(LaneScan):
                 at = self.cell(self.vector, table, len(kept), self._version, column)
                 self.store(self.vector, self._written[index][0], at, size)
         self.lines, flags = self.varying, ["0"]
-        with self.repeat(versions, f"i{self.lanes}", flags) as version:
+        with self.repeat(versions, f"i{self.lanes}", flags) as self._version:
             for column, index in enumerate(kept):
-                at = self.cell(self.vector, table, len(kept), version, column)
+                at = self.cell(self.vector, table, len(kept), self._version, column)
                 self._written[index] = [self.load(self.vector, at, size)] * self.ways
             self.emit(varying)
             flags[0] = self._compare_with_limit(output, flags[0])
         return flags[0]
+
+    def _version_of(self, index: int) -> str:
+        return self._version if index in self._own else "0"
 
     def _input_address(self, source: str, index: int) -> str:
         at, state = super()._input_address(source, index), self._layout.algorithm.initial
