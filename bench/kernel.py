@@ -40,6 +40,7 @@ from nonsuch.search.backends import (
 )
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.generators import jit
+from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob, job_address
 from nonsuch.search.generators.shaext import shaext_module
@@ -388,7 +389,7 @@ def clock_rate() -> float:
         "ret i32 %r",
         "}",
     ]
-    scan = jit.compile_module("\n".join(lines), host_processor())
+    scan = jit.load_scan(jit.object_code("\n".join(lines), host_processor()), host_processor())
     job = ScanJob(row_stop=CLOCK_ROUNDS)
     times = []
     for _ in range(5):
@@ -414,9 +415,7 @@ def compile_table() -> Iterator[str]:
     yield "the object kept on disk. AVX-512 is compiled for `skylake-avx512` where it cannot run."
     yield ""
     columns = [
-        b
-        for b in BACKENDS[processors.architecture()]
-        if b.bits == 32 and b.name != "sha-4" and not b.for_short_rounds
+        b for b in BACKENDS[processors.architecture()] if b.serves(SHA256) and b.name != "sha-4"
     ]
     yield "| layout | " + " | ".join(backend.name for backend in columns) + " |"
     yield "|---|" + "--:|" * len(columns)
@@ -436,7 +435,8 @@ def compile_cell(layout: Layout, backend: Backend, present: bool) -> str:
         return f"{cpu_seconds(lambda: jit.emit_object(module, target)):.2f}"
 
     def build() -> None:
-        jit.compile_module(backend.module(layout, architecture), host_processor())
+        processor = host_processor()
+        jit.load_scan(jit.object_code(backend.module(layout, architecture), processor), processor)
 
     kept = os.environ.get(CACHE_VARIABLE, "")
     with tempfile.TemporaryDirectory() as folder:

@@ -26,7 +26,7 @@ from hashes import in_turn, ratio
 
 import nonsuch
 from nonsuch import Puzzle, Shares, Target, presets
-from nonsuch.search.backends import compiled_scan, first_kernel
+from nonsuch.search.backends import compiled_object, compiled_scan, first_kernel
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.generators.hashes import ALGORITHMS, DOUBLE
@@ -201,6 +201,7 @@ def solve_seconds(function: str, cache: str) -> tuple[float, float]:
 def compiling_table() -> list[float]:
     """The longest kernel has the nonce's digits in two blocks, and one more block after them."""
     os.environ[CACHE_VARIABLE] = "off"
+    compiled_object.cache_clear()
     compiled_scan.cache_clear()
     print("\n| processor seconds to compile | general code | first kernel | longest kernel |")
     print("|---|--:|--:|--:|")

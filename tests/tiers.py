@@ -57,6 +57,7 @@ CI = (
     "search/test_gpus.py",
     "search/test_instructions.py",
     "search/test_measure.py",
+    "search/test_retiming.py",
     "search/test_scrypt.py",
     "search/test_versions.py",
     "search/test_webassembly.py",

@@ -29,6 +29,7 @@ from nonsuch.search.backends import (
 from nonsuch.search.cache import CACHE_VARIABLE, cache_folder, read_cache, write_cache
 from nonsuch.search.code_loader import load_kernel
 from nonsuch.search.generators import jit
+from nonsuch.search.generators.hashes import ALGORITHMS
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
@@ -100,6 +101,7 @@ def test_no_features_means_no_kernel(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @needs_compiler
 def test_the_fastest_measured_back_end_is_used_and_remembered() -> None:
+    finish_loading()  # An earlier search may be calibrating again.
     measured = calibration(double=True)
     assert set(measured.rates) <= {backend.name for backend in available_backends()}
     assert min(measured.rates.values()) > 0
@@ -124,7 +126,7 @@ def test_a_clock_that_moves_in_steps_does_not_mislead_the_calibration(
         hashes += job._obj.row_stop * job._obj.lane_stop
         now += job._obj.row_stop * job._obj.lane_stop * nanoseconds[name]
 
-    monkeypatch.setattr(backends, "compiled_scan", lambda _, each, __: partial(scan, each.name))
+    monkeypatch.setattr(backends, "_two_loads", lambda _, each, __: [partial(scan, each.name)])
     monkeypatch.setattr(backends, "thread_ns", lambda: now - now % step)
     monkeypatch.setattr(time, "perf_counter_ns", lambda: 0 if is_stuck else now)
     candidates = [each for each in BACKENDS["x86_64"] if each.name in nanoseconds]
@@ -137,7 +139,27 @@ def test_a_clock_that_moves_in_steps_does_not_mislead_the_calibration(
 def test_several_vectors_must_win_clearly() -> None:
     assert Calibration({"avx512-16": 100, "avx512-32": 104}).best == "avx512-16"
     assert Calibration({"avx512-16": 100, "avx512-32": 107}).best == "avx512-32"
+    assert Calibration({"avx512-16": 100, "avx512-16x2": 104}).best == "avx512-16"
+    assert Calibration({"avx512-48": 102, "avx512-16x3": 100}).best == "avx512-48"
     assert Calibration({"avx512-8": 100, "avx512-16": 104}, bits=64).best == "avx512-8"
+
+
+@pytest.mark.parametrize(
+    ("groups", "name", "measured"),
+    [
+        ("avx512 avx2 sha sse2", "sha256", {"avx512", "sha", "sha+avx512", "sha+avx2"}),
+        ("avx512 avx2 sha sse2", "md5", {"avx512"}),
+        ("avx2 sha sse2", "sha256", {"avx2", "sha", "sha+avx2"}),
+        ("sha sse2", "sha256", {"sha"}),
+        ("sha sse2", "md5", {"sse2"}),
+        ("sha", "md5", {"sse2"}),
+    ],
+)
+def test_only_the_widest_vectors_are_measured(groups, name, measured, monkeypatch):
+    monkeypatch.setattr(processors, "architecture", lambda: "x86_64")
+    monkeypatch.setattr(backends, "feature_groups", groups.split)
+    candidates = backends._candidate_backends(ALGORITHMS[name])
+    assert {each.name.partition("-")[0] for each in candidates} == measured
 
 
 def test_a_hopeless_back_end_is_only_probed(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -148,13 +170,13 @@ def test_a_hopeless_back_end_is_only_probed(monkeypatch: pytest.MonkeyPatch) -> 
         is_interrupted = (name, rows[name]) == ("sha-3", 2)
         return count * 2_000 / rates[name] + is_interrupted
 
-    monkeypatch.setattr(backends, "compiled_scan", lambda _, each, __: each.name)
+    monkeypatch.setattr(backends, "_two_loads", lambda _, each, __: [each.name])
     monkeypatch.setattr(backends, "_time_scan", seconds)
     candidates = [each for each in BACKENDS["x86_64"] if each.name in rates]
     measured = backends._time_backends(candidates, HEADER, jit.Processor("", ""))
     assert measured.rates == pytest.approx(rates)
     assert rows["sha+avx2"] == 3
-    assert min(rows["sha-3"], rows["avx2-8"]) > 200
+    assert min(rows["sha-3"], rows["avx2-8"]) > 10 * backends.CALIBRATION_ROUNDS
 
 
 @needs_compiler
@@ -262,11 +284,11 @@ def test_code_for_a_machine_is_not_loaded_where_features_are_hidden(
     monkeypatch.setenv(CACHE_VARIABLE, str(tmp_path))
     module = lanes_module(TEXT, 4, 1, ternary=False)
     earlier = jit.Processor("znver4", host_processor().features.partition(",-")[0])
-    jit.compile_module(module, earlier)
+    jit.object_code(module, earlier)
     request.getfixturevalue("virtual_machine")
-    jit.compile_module(module, host_processor())
+    jit.object_code(module, host_processor())
     assert len(list(tmp_path.iterdir())) == 2
-    jit.compile_module(module, host_processor())
+    jit.object_code(module, host_processor())
     assert len(list(tmp_path.iterdir())) == 2
 
 
@@ -454,7 +476,7 @@ def test_a_new_miner_measures_one_kernel_once(monkeypatch, tmp_path):
 
 @pytest.mark.parametrize(
     ("model", "usual"),
-    [("znver4", "sha+avx512"), ("znver5", "avx512-32"), ("sapphirerapids", "avx512-32")],
+    [("znver4", "sha+avx512"), ("znver5", "avx512-16x2"), ("sapphirerapids", "avx512-32")],
 )
 def test_without_a_calibration_only_zen_4_gets_the_assembly_loop(model, usual):
     """On Zen 5 it has less than half the rate of vectors, and short searches never calibrate."""

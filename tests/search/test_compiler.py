@@ -45,7 +45,7 @@ def test_llvm_accepts_the_code_for_other_processors(architecture):
             layout = replace(
                 HEADER, algorithm=ALGORITHMS[name], blocks=blocks, double=name == "sha256"
             )
-            is_possible = backend.fits(layout) or not backend.is_sliced
+            is_possible = backend.fits(layout) or not (backend.is_sliced or backend.stages > 1)
             if layout.algorithm.bits == backend.bits and is_possible:
                 jit.parse(backend.module(layout, architecture))
 

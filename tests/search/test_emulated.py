@@ -181,7 +181,10 @@ USUAL = {
     "text": (presets.plain(b"Your transaction data"), 9, 10**8),
     "header": (presets.bitcoin(bytes(range(80))), 4, 0),
     "md5": (Puzzle(bytes(21), hash="md5"), 9, 10**8),
-    "sha3": (Puzzle(bytes(21), hash="sha3-256"), 9, 10**8),
+    **{
+        name: (Puzzle(bytes(21), hash=name), 9, 10**8)
+        for name in present(["sha3_256", "blake2b", "ripemd160"])
+    },
 }
 
 
@@ -190,7 +193,9 @@ def test_the_machines_and_the_usual_puzzles_reach_every_back_end():
     for kind in MACHINES:
         trials = trials_of(backends_of(kind), [*USUAL.values()])
         reached[kind.architecture].update(trial.backend for trial in trials)
-    assert reached == {architecture: set(row) for architecture, row in BACKENDS.items()}
+    for architecture, row in BACKENDS.items():
+        lacking = {each for each in row if each.functions and not present(each.functions)}
+        assert reached[architecture] == set(row) - lacking
 
 
 @pytest.mark.parametrize("kind", MACHINES)
@@ -204,6 +209,16 @@ def test_every_lane_of_every_back_end_finds_what_hashlib_finds(tmp_path, kind, n
 def test_every_version_of_a_header_is_searched(tmp_path, kind):
     first, *_ = trials_of(backends_of(kind), [(ROLLED, 4, 0)])
     check_kernels(kind(tmp_path), [first.for_every_lane()])
+
+
+@pytest.mark.parametrize("kind", [Skylake, Ryzen])
+def test_stages_lose_no_nonce_at_the_ends_of_rows_and_ranges(tmp_path, kind):
+    """Both ranges begin in the last batches of a row. The short one ends before the row does."""
+    cases = [(puzzle, width, start + 1_950) for puzzle, width, start in USUAL.values()]
+    cases.append((ROLLED, 4, 1_950))
+    staged = [backend for backend in backends_of(kind) if backend.stages > 1]
+    trials = trials_of(staged, cases, 2_200) + trials_of(staged, cases, 40)
+    check_kernels(kind(tmp_path), trials)
 
 
 @pytest.mark.parametrize("kind", [Arm64, Ryzen, pytest.param(Skylake, marks=pytest.mark.full)])

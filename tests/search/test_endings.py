@@ -22,7 +22,7 @@ LONG = range(10**8, 10**9)
 
 def vectors():
     try:
-        return [backend for backend in backends.available_backends() if not backend.streams]
+        return [b for b in backends.available_backends() if not b.streams and b.stages == 1]
     except KernelUnavailable:
         return []
 

@@ -84,9 +84,8 @@ def test_the_compared_word_is_exact_in_every_lane(stream_backend, puzzle, width,
 def test_three_registers_are_enough_for_the_vectors(stream_backend):
     """Nearly every value then waits in memory, and its slot is used again at once."""
     field = Field(HEADER, 4)
-    scan = jit.compile_module(
-        sha_assembly.streams_module(field.layout, 6, is_avx512=False), host_processor()
-    )
+    module = sha_assembly.streams_module(field.layout, 6, is_avx512=False)
+    scan = jit.load_scan(jit.object_code(module, host_processor()), host_processor())
     assert_exact(KernelScanner(field, Halt(), Kernel(stream_backend, scan)), HEADER, range(300))
 
 

@@ -56,7 +56,9 @@ define i64 @call(ptr %scan, ptr %job, ptr %registers) {{
 }}"""
 
 
-@pytest.mark.parametrize("name", ["sha+avx512", "sha+avx2", "avx512-16", "sha-2", "avx2-8"])
+@pytest.mark.parametrize(
+    "name", ["sha+avx512", "sha+avx2", "avx512-16", "avx512-16x2", "sha-2", "avx2-8"]
+)
 def test_a_scan_finds_the_right_nonce_and_keeps_the_registers_of_its_caller(name: str) -> None:
     backend = next((each for each in backends.available_backends() if each.name == name), None)
     if backend is None:

@@ -7,6 +7,10 @@ is kept in the cache. The candidates take turns, and the median of many short ru
 shared core, the best run would be that of the luckiest candidate. To compile them all takes longer
 than most searches, so these begin with the back end that usually wins (`first_kernel`).
 
+A calibration can be unlucky, and so can a load: on Zen 5, about one in 40 gets pages of memory in
+which the code has a third of its rate. So all code is timed in two loads, and a search that has run
+for some seconds times everything again (`retimed_kernel`).
+
 `NONSUCH_CPU_FEATURES` restricts what may be used, as a comma-separated list of the groups below:
 `sha` is the SHA instructions without AVX, `avx2` AVX2 lanes only, `sha,avx2` both together, `sse2`
 what every 64-bit x86 has, `none` the hashlib fallback. Nothing is assumed that the processor does
@@ -22,7 +26,7 @@ import math
 import os
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain
 from typing import NamedTuple
@@ -36,7 +40,7 @@ from nonsuch.search.generators.graph import WORD_BITS
 from nonsuch.search.generators.hashes.algorithm import Algorithm
 from nonsuch.search.generators.hashes.keccak import KECCAK_FORMS
 from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.lanes import lanes_module
+from nonsuch.search.generators.lanes import is_short, lanes_module
 from nonsuch.search.generators.layout import BATCH_MAX
 from nonsuch.search.generators.scan_loop import BLOCKS_MAX, ScanJob
 from nonsuch.search.generators.sha_assembly import streams_module
@@ -51,10 +55,13 @@ from nonsuch.support.system.forks import free_in_forks
 FEATURES_VARIABLE = "NONSUCH_CPU_FEATURES"
 NO_FEATURES = "none"
 
-CALIBRATION_ROUNDS = 25
+CALIBRATION_ROUNDS = 12
 CALIBRATION_SECONDS = 0.001
 _CALIBRATION_LANES = 2_000
 _CALIBRATION_BYTES = 28
+
+_CALIBRATION_REPEATS = 8
+"""The blocks of a tail, or the endings of a stem, if the timed code has a loop for these."""
 
 _HOPELESS_FACTOR = 5
 """A candidate that is this many times slower than another in the probe is not measured further.
@@ -68,8 +75,11 @@ _STREAMS_BONUS = 1.1
 the loop is only as fast as the others; alone, or with versions, it is up to 1.4 times as fast."""
 
 _WAYS_HANDICAP = 0.95
-"""Several vectors in turn lose a close result. Their code is longer, so it is about a tenth slower
-than that of one vector once a second thread runs on the core."""
+"""Several vectors in turn, or stages, lose a close result. Their code is longer: several vectors
+are about a tenth slower than one, once a second thread runs on the core."""
+
+ZEN_4 = "znver3", "znver4"
+"""LLVM's names for AMD's Zen 4. LLVM 15 takes it for Zen 3, which has no AVX-512."""
 
 _NEEDED: dict[str, dict[str, frozenset[str]]] = {
     "x86_64": {
@@ -94,7 +104,8 @@ class Backend:
     """One way to generate a scan: `ways` vectors of `lanes` nonces each, or SHA streams.
 
     With `streams`, the vectors have only the message words, and SHA instructions do the rounds.
-    If it `is_sliced`, its vectors have Keccak's words with interleaved bits.
+    If it `is_sliced`, its vectors have Keccak's words with interleaved bits. One pass works on one
+    batch in each of its `stages`. If it names `functions`, it serves only these.
     """
 
     name: str
@@ -105,6 +116,8 @@ class Backend:
     for_short_rounds: bool = False
     bits: int = WORD_BITS
     is_sliced: bool = False
+    stages: int = 1
+    functions: tuple[str, ...] = ()
 
     @property
     def batch(self) -> int:
@@ -131,7 +144,7 @@ class Backend:
         """The factor for its measured rate, when the calibration compares it with others."""
         if self.streams:
             return _STREAMS_BONUS
-        return _WAYS_HANDICAP if self.lanes > 1 and self.ways > 1 else 1
+        return _WAYS_HANDICAP if self.lanes > 1 and self.ways * self.stages > 1 else 1
 
     def serves(self, algorithm: Algorithm) -> bool:
         """Whether it is worth measuring for this function.
@@ -140,11 +153,13 @@ class Backend:
         """
         if algorithm.bits != self.bits or (self.is_sliced and algorithm not in KECCAK_FORMS):
             return False
+        if self.functions:
+            return algorithm.whole.name in self.functions
         return not self.for_short_rounds if algorithm.whole is SHA256 else "sha" not in self.groups
 
     def fits(self, layout: Layout) -> bool:
-        """Whether it has code for this layout. The assembly loop and slices lack rare ones."""
-        if self.is_sliced and layout.blocks > 1:
+        """Whether it has code for this layout. The assembly loop, slices and stages lack some."""
+        if (self.is_sliced and layout.blocks > 1) or (self.stages > 1 and not is_short(layout)):
             return False
         is_rare = layout.blocks > BLOCKS_MAX or (layout.last_word and layout.algorithm.longer)
         is_lacking = self.streams and (is_rare or layout.stem_words)
@@ -163,7 +178,7 @@ class Backend:
         if self.group == "sha":
             assert layout.versions == 1, "these instructions share no message words"
             return shaext_module(layout, self.ways, architecture)
-        return lanes_module(layout, self.lanes, self.ways, self.is_ternary)
+        return lanes_module(layout, self.lanes, self.ways, self.is_ternary, self.stages)
 
 
 def _simd_backend(group: str, lanes: int, ways: int = 1) -> Backend:
@@ -176,6 +191,10 @@ def _multiway_backend(group: str, lanes: int, ways: int) -> Backend:
 
 def _backend_64_bit(group: str, lanes: int, ways: int = 1) -> Backend:
     return replace(_simd_backend(group, lanes, ways), bits=2 * WORD_BITS)
+
+
+def _staged(backend: Backend, stages: int, *functions: str) -> Backend:
+    return replace(backend, name=f"{backend.name}x{stages}", stages=stages, functions=functions)
 
 
 def _sha_asm_backend(group: str, streams: int) -> Backend:
@@ -191,13 +210,19 @@ BACKENDS: dict[str, tuple[Backend, ...]] = {
         _simd_backend("avx512", 16),
         _simd_backend("avx512", 16, 2),
         _multiway_backend("avx512", 16, 3),
+        _staged(_simd_backend("avx512", 16), 2, "sha256", "blake2s", "ripemd160"),
+        _staged(_simd_backend("avx512", 16), 3, "ripemd160"),
+        _staged(_simd_backend("avx512", 16, 2), 3, "md5"),
         *_SHA,
         _simd_backend("avx2", 8),
         _multiway_backend("avx2", 8, 2),
         _multiway_backend("avx2", 8, 3),
+        _staged(_simd_backend("avx2", 8), 2, "ripemd160"),
+        _staged(_simd_backend("avx2", 8, 2), 3, "md5"),
         _simd_backend("sse2", 4),
         _backend_64_bit("avx512", 8),
         _backend_64_bit("avx512", 8, 2),
+        _staged(_backend_64_bit("avx512", 8), 2, "blake2b"),
         Backend("avx2-sliced", "avx2", keccak_avx2.BATCH, 1, bits=2 * WORD_BITS, is_sliced=True),
         _backend_64_bit("avx2", 4),
         _backend_64_bit("sse2", 2),
@@ -210,13 +235,18 @@ BACKENDS: dict[str, tuple[Backend, ...]] = {
         _backend_64_bit("neon", 2, 2),
     ),
 }
-"""All back ends of an architecture; a number after a hyphen is the batch."""
+"""All back ends of an architecture; "-16x2" means 16 nonces a batch, and two stages."""
 
 _USUAL = "avx512-32", "sha-3", "avx2-16", "neon-8"
 """Without a calibration, the first of these that can run is taken, or else the first of all."""
 
-_LAST_RESORT = ("sse2",)
-"""Groups not worth measuring where any other is present."""
+_USUAL_OF_MODEL = dict.fromkeys(ZEN_4, ("sha+avx512",)) | {
+    "znver5": ("avx512-32x3", "avx512-16x3", "avx512-16x2")
+}
+"""What comes before these. On Zen 5, an instruction takes two cycles, and four start in each."""
+
+_WIDEST_FIRST = "avx512", "avx2", "sse2"
+"""Of these groups, only the first that is allowed has vectors that are worth measuring."""
 
 
 def feature_groups() -> tuple[str, ...]:
@@ -295,9 +325,22 @@ COMPILED_MAX = 256
 
 
 @functools.lru_cache(COMPILED_MAX)
+def compiled_object(layout: Layout, backend: Backend, processor: jit.Processor) -> bytes:
+    """The code for a layout on a processor; made once."""
+    return jit.object_code(backend.module(layout, processors.architecture()), processor)
+
+
+@functools.lru_cache(COMPILED_MAX)
 def compiled_scan(layout: Layout, backend: Backend, processor: jit.Processor) -> jit.Scan:
-    """The scan function for a layout on a processor; made once."""
-    return jit.compile_module(backend.module(layout, processors.architecture()), processor)
+    """Its scan function; loaded once."""
+    return jit.load_scan(compiled_object(layout, backend, processor), processor)
+
+
+@functools.lru_cache(COMPILED_MAX)
+def _two_loads(layout: Layout, backend: Backend, processor: jit.Processor) -> Sequence[jit.Scan]:
+    """That function, and the same code in other pages."""
+    again = jit.load_scan(compiled_object(layout, backend, processor), processor)
+    return compiled_scan(layout, backend, processor), again
 
 
 class Calibration(msgspec.Struct, frozen=True):
@@ -326,20 +369,30 @@ def best_kernel(layout: Layout) -> Kernel:
 
     Raises as `feature_groups` does.
     """
-    return _select_kernel(layout, measures=True)
+    layout, backend, processor = _select_code(layout, _Trial.cached_or_measured)
+    return Kernel(backend, compiled_scan(layout, backend, processor))
 
 
 def first_kernel(layout: Layout) -> Kernel:
     """The same, but a good guess if the calibration is not known yet."""
-    return _select_kernel(layout, measures=False)
+    layout, backend, processor = _select_code(layout, _Trial.cached)
+    return Kernel(backend, compiled_scan(layout, backend, processor))
 
 
-def _select_kernel(layout: Layout, *, measures: bool) -> Kernel:
+def retimed_kernel(layout: Layout) -> Kernel:
+    """The same after a new calibration, which replaces the cached one, in the faster load."""
+    layout, backend, processor = _select_code(layout, _measured_again)
+    scan, _ = _fastest_loads([backend], layout, processor)[backend]
+    return Kernel(backend, scan)
+
+
+def _select_code(
+    layout: Layout, calibrate: Callable[[_Trial], Calibration | None]
+) -> tuple[Layout, Backend, jit.Processor]:
     # Asked for once: code for features that are forbidden meanwhile would make LLVM abort.
     processor, candidates = host_processor(), _candidate_backends(layout.algorithm)
     sample = _calibration_layout(layout.double, layout.algorithm, zeros=layout.zero_words > 0)
-    trial = _Trial(sample, processor, candidates)
-    rates = trial.cached_or_measured() if measures and len(candidates) > 1 else trial.cached()
+    rates = calibrate(_Trial(sample, processor, candidates)) if len(candidates) > 1 else None
     backend = _choose_backend(candidates, layout, rates, processor)
     # A tail or an ending needs no registers for message words.
     if backend in _SHA and (layout.tail_blocks or layout.stem_words):
@@ -347,8 +400,7 @@ def _select_kernel(layout: Layout, *, measures: bool) -> Kernel:
     # All longer tails have the same code.
     blocks = min(layout.blocks, BLOCKS_MAX)
     versions = layout.versions if backend.shares_words else 1
-    layout = replace(layout, blocks=blocks, versions=versions)
-    return Kernel(backend, compiled_scan(layout, backend, processor))
+    return replace(layout, blocks=blocks, versions=versions), backend, processor
 
 
 def _choose_backend(
@@ -363,8 +415,7 @@ def _choose_backend(
     if calibrated:
         rates = {name: calibrated.rates.get(name, 0) for name in named}
         return named[Calibration(rates, calibrated.bits).best]
-    # Only Zen 4 is known to be fastest with the assembly loop. LLVM 15 takes it for Zen 3.
-    usual = ("sha+avx512", *_USUAL) if processor.model in ("znver3", "znver4") else _USUAL
+    usual = (*_USUAL_OF_MODEL.get(processor.model, ()), *_USUAL)
     return next(named[name] for name in (*usual, *named) if name in named)
 
 
@@ -416,14 +467,21 @@ class _Trial(NamedTuple):
     def cached_or_measured(self) -> Calibration:
         """The known calibration, or a new one."""
         with _calibrating:
-            if self.cached() is None:
-                _calibrations[self] = _time_backends(self.candidates, self.layout, self.processor)
-                write_cache("rates", self.key, msgspec.json.encode(_calibrations[self]))
+            return self.cached() or self.measured()
+
+    def measured(self) -> Calibration:
+        """A new calibration, which replaces the known one."""
+        with _calibrating:
+            _calibrations[self] = _time_backends(self.candidates, self.layout, self.processor)
+            write_cache("rates", self.key, msgspec.json.encode(_calibrations[self]))
             return _calibrations[self]
 
 
 _calibrations: dict[_Trial, Calibration] = {}
-_calibrating = free_in_forks(threading.Lock())
+_calibrating = free_in_forks(threading.RLock())
+
+_measured_again = functools.cache(_Trial.measured)
+"""Once in a process is enough for all layouts that share a calibration."""
 
 
 def _candidate_backends(algorithm: Algorithm) -> tuple[Backend, ...]:
@@ -433,7 +491,11 @@ def _candidate_backends(algorithm: Algorithm) -> tuple[Backend, ...]:
         for backend in BACKENDS[processors.architecture()]
         if backend.group in ("sse2", "neon") and backend.serves(algorithm)
     )
-    return tuple(b for b in backends if b.group not in _LAST_RESORT) or backends
+    groups = {backend.group for backend in backends}
+    narrow = [group for group in _WIDEST_FIRST if group in groups][1:]
+    if "sha" in groups:
+        narrow.append("sse2")
+    return tuple(b for b in backends if b.streams or b.group not in narrow)
 
 
 def _calibration_layout(double: bool, algorithm: Algorithm, *, zeros: bool = True) -> Layout:
@@ -449,20 +511,33 @@ def _calibration_layout(double: bool, algorithm: Algorithm, *, zeros: bool = Tru
 def _time_backends(
     backends: Sequence[Backend], layout: Layout, processor: jit.Processor
 ) -> Calibration:
-    scans = {backend.name: compiled_scan(layout, backend, processor) for backend in backends}
+    fastest = _fastest_loads(backends, layout, processor)
+    return Calibration({b.name: rate for b, (_, rate) in fastest.items()}, layout.algorithm.bits)
+
+
+def _fastest_loads(
+    backends: Sequence[Backend], layout: Layout, processor: jit.Processor
+) -> Mapping[Backend, tuple[jit.Scan, float]]:
+    """For each back end, the faster load of its code, and the lanes that it scans in a second."""
+    loads = {backend: _two_loads(layout, backend, processor) for backend in backends}
+    rates = _time_scans([*chain(*loads.values())])
+    fastest = {backend: max(scans, key=rates.__getitem__) for backend, scans in loads.items()}
+    return {backend: (scan, rates[scan]) for backend, scan in fastest.items()}
+
+
+def _time_scans(scans: Sequence[jit.Scan]) -> dict[jit.Scan, float]:
     # The seconds of one row. The first run loads pages, and another may be interrupted.
-    probes = {name: min(_time_scan(scan, 1) for _ in range(3)) for name, scan in scans.items()}
-    rates = {name: [_CALIBRATION_LANES / seconds] for name, seconds in probes.items()}
+    probes = {scan: min(_time_scan(scan, 1) for _ in range(3)) for scan in scans}
+    rates = {scan: [_CALIBRATION_LANES / seconds] for scan, seconds in probes.items()}
     rows = {
-        name: min(math.ceil(CALIBRATION_SECONDS / seconds), _CALIBRATION_ROWS_MAX)
-        for name, seconds in probes.items()
+        scan: min(math.ceil(CALIBRATION_SECONDS / seconds), _CALIBRATION_ROWS_MAX)
+        for scan, seconds in probes.items()
         if seconds < _HOPELESS_FACTOR * min(probes.values())
     }
     for _ in range(CALIBRATION_ROUNDS):
-        for name, count in rows.items():
-            rates[name].append(_CALIBRATION_LANES * count / _time_scan(scans[name], count))
-    medians = {name: sorted(runs)[len(runs) // 2] for name, runs in rates.items()}
-    return Calibration(medians, layout.algorithm.bits)
+        for scan, count in rows.items():
+            rates[scan].append(_CALIBRATION_LANES * count / _time_scan(scan, count))
+    return {scan: sorted(runs)[len(runs) // 2] for scan, runs in rates.items()}
 
 
 @functools.cache
@@ -475,10 +550,13 @@ def _zero_table() -> Words:
 
 def _time_scan(scan: jit.Scan, rows: int) -> float:
     """Seconds that a scan without candidates takes; zeros for tables cost the same."""
-    halt = ctypes.c_uint32(0)
+    halt, zeros = ctypes.c_uint32(0), ctypes.addressof(_zero_table())
+    hits = (ctypes.c_uint64 * 2 * _CALIBRATION_REPEATS)()
     job = ScanJob(limit=0, row_stop=rows, lane_stop=_CALIBRATION_LANES)
-    job.rows = job.low[0] = job.low[1] = job.derived = ctypes.addressof(_zero_table())
-    job.halt = ctypes.addressof(halt)
+    job.tail_blocks = job.endings = _CALIBRATION_REPEATS
+    job.rows = job.derived = job.tail = zeros
+    job.low[:] = [zeros] * len(job.low)
+    job.halt, job.hits = ctypes.addressof(halt), ctypes.addressof(hits)
     start, real_start = thread_ns(), time.perf_counter_ns()
     scan(ctypes.byref(job))
     # Some systems count a thread's time in steps of 10 ms or more, so that most runs take none.

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 import threading
+import time
 from collections.abc import Callable, Hashable
 from functools import partial
 
@@ -34,12 +35,16 @@ FIRST_KERNEL_WORTH_NONCES = 1_000_000
 CALIBRATION_WORTH_NONCES = 2**28
 """Some seconds of a kernel. A calibration takes about a second, and may raise the rate by 20 %."""
 
+RETIME_SECONDS = 5.0
+"""How long a kernel searches before it is timed again, which takes one thread some 0.3 s."""
+
 
 class _CacheEntry[T]:
     """What is known of one key."""
 
     def __init__(self) -> None:
         self.nonces = 0
+        self.since = time.monotonic()
         self.value: T | None = None
         self.error: LocalError | None = None
 
@@ -47,9 +52,9 @@ class _CacheEntry[T]:
 class CodeLoader[K: Hashable, T]:
     """Code by key, made by `make`, for the processor features that the environment allows.
 
-    It is worth making once `worth_nonces` were searched without it. The program waits at its end
-    for code that is being made, unless that `is_daemon`: an interpreter that exits under a running
-    compiler would crash.
+    It is worth making once `worth_nonces` were searched without it, the first of them at least
+    `worth_seconds` ago. The program waits at its end for code that is being made, unless that
+    `is_daemon`: an interpreter that exits under a running compiler would crash.
     """
 
     def __init__(
@@ -57,11 +62,12 @@ class CodeLoader[K: Hashable, T]:
         make: Callable[[K], T],
         worth_nonces: int = CODE_WORTH_NONCES,
         *,
+        worth_seconds: float = 0,
         is_daemon: bool = False,
     ) -> None:
         self._make = make
         self._is_daemon = is_daemon
-        self._worth_nonces = worth_nonces
+        self._worth_nonces, self._worth_seconds = worth_nonces, worth_seconds
         self._entries = BoundedDict[tuple[K, str | None], _CacheEntry[T]](COMPILED_MAX)
         self._lock = free_in_forks(threading.Lock())
         self._making = free_in_forks(threading.Lock())
@@ -88,6 +94,8 @@ class CodeLoader[K: Hashable, T]:
         entry = self._ensure_entry(key)
         entry.nonces += nonces
         if entry.nonces + ahead < self._worth_nonces or entry.value or entry.error:
+            return
+        if time.monotonic() - entry.since < self._worth_seconds:
             return
         if self._making.acquire(blocking=False):  # Else it is asked for again, a stripe later.
             make = partial(self._make_and_unlock, key, entry)
@@ -126,24 +134,29 @@ class CodeLoader[K: Hashable, T]:
 
 
 class _KernelLoader(CodeLoader[Layout, Kernel]):
-    """A search gets the `first_kernel` soon, and the `best_kernel` if it is long."""
+    """A search gets the `first_kernel` soon; a long one the `best_kernel`, and has it retimed."""
 
     def __init__(self) -> None:
         super().__init__(backends.best_kernel, CALIBRATION_WORTH_NONCES)
         self.first = CodeLoader(backends.first_kernel, FIRST_KERNEL_WORTH_NONCES)
+        self.retimed = CodeLoader(
+            backends.retimed_kernel, CALIBRATION_WORTH_NONCES, worth_seconds=RETIME_SECONDS
+        )
 
     def get(self, key: Layout) -> Kernel | None:
-        return super().get(key) or self.first.get(key)
+        return self.retimed.get(key) or super().get(key) or self.first.get(key)
 
     @property
     def is_loading(self) -> bool:
-        return super().is_loading or self.first.is_loading
+        return super().is_loading or self.first.is_loading or self.retimed.is_loading
 
     def missed(self, key: Layout, nonces: int, ahead: int) -> None:
         if self.get(key) is None:
             self.first.missed(key, nonces, ahead)
-        else:
+        elif super().get(key) is None:
             super().missed(key, nonces, ahead)
+        elif nonces:  # Not for the next segment, whose kernel has not begun.
+            self.retimed.missed(key, nonces, ahead)
 
 
 kernels = _KernelLoader()

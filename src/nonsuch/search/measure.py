@@ -85,7 +85,7 @@ def code_name(case: Case) -> str:
     """What a long search uses on this processor: a kind of generated code, or a library."""
     nonces = range(case.start, case.start + _NONCES_MIN)
     choice = ScannerChoice(case.puzzle, nonces, None, threads=1, gpus=None)
-    choice.load_code()
+    choice.load_code(is_retimed=True)
     kind = choice.kind(choice.segments.at(case.start), None)
     if isinstance(kind, ScryptCode):
         vectors = next((group for group in feature_groups() if group != "sha"), "vectors")
@@ -110,7 +110,7 @@ def search_rate(
         nonces = min(batch * math.ceil(nonces / batch), most)
         scope = range(case.start, case.start + nonces)
         searcher = Searcher(case.puzzle, scope, goal, threads=threads, gpus=gpus)
-        searcher.load_code()
+        searcher.load_code(is_retimed=threads > 0)
         began = clock()
         outcome = searcher.run()
         spent = clock() - began or outcome.seconds  # Windows counts processor time in long steps.
@@ -131,7 +131,7 @@ def serial_part(case: Case, seconds: float, *, clock: Clock = time.perf_counter)
         return math.nan
     halt, nonces = Halt(), range(case.start, case.puzzle.nonce.count)
     searcher = Searcher(case.puzzle, nonces, Shares(Target(1)), threads=1, halt=halt)
-    searcher.load_code()
+    searcher.load_code(is_retimed=True)
     seconds = min(max(seconds, _SERIAL_SECONDS_MIN), _SERIAL_SECONDS_MAX)
     threads: dict[int, list[float]] = {}
     began = clock()

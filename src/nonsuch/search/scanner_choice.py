@@ -254,9 +254,10 @@ class ScannerChoice:
 
     # Code that is not in memory yet.
 
-    def load_code(self, *, is_long: bool = True) -> None:
+    def load_code(self, *, is_long: bool = True, is_retimed: bool = False) -> None:
         """Have the generated code for this search in memory; if it `is_long`, the best, and GPUs.
 
+        If it `is_retimed` now, no thread does that during the search.
         Raises `LocalError` for processor features that make no sense.
         """
         layouts = {part.field.layout: part for part in self.segments if part.field is not None}
@@ -265,8 +266,9 @@ class ScannerChoice:
                 scrypt_code.load(None)
             if self._algorithm:
                 general_code.load(self._algorithm)
+            loader = kernels if is_long else kernels.first
             for layout, segment in layouts.items():
-                (kernels if is_long else kernels.first).load(segment.shared(layout))
+                (kernels.retimed if is_retimed else loader).load(segment.shared(layout))
         if self._gpus is not None and layouts and is_long:
             with contextlib.suppress(KernelUnavailable):
                 self._gpus.load(None)

@@ -116,7 +116,7 @@ def _print_kernels(facts: _Info) -> None:
     for kind, name in facts.kernels.items():
         output.print(f"kernel     {kind}: {name}, chosen from")
         for backend, rate in sorted(facts.rates[kind].items(), key=lambda item: -item[1]):
-            output.print(f"             {backend:10} {format_rate(rate)} a thread")
+            output.print(f"             {backend:11} {format_rate(rate)} a thread")
     output.print(f"cache      {facts.cache or 'off'}")
 
 

@@ -99,19 +99,25 @@ def _load_llvm() -> ModuleType:
     return binding  # type: ignore[no-any-return]
 
 
-def compile_module(ir: str, processor: Processor) -> Scan:
-    """The module's `scan`, compiled for this processor, or loaded if that was done before."""
-    return compile_functions(ir, processor, {FUNCTION_NAME: _SCAN_PROTOTYPE})[FUNCTION_NAME]
+def load_scan(code: bytes, processor: Processor) -> Scan:
+    """The `scan` of an object. Each call loads it into other pages of memory."""
+    return _load_functions(code, processor, {FUNCTION_NAME: _SCAN_PROTOTYPE})[FUNCTION_NAME]
 
 
 def compile_functions[F](
     ir: str, processor: Processor, prototypes: Mapping[str, Callable[[int], F]]
 ) -> dict[str, F]:
-    """Functions of the module by name, likewise. Each prototype is a function type of `ctypes`."""
+    """Functions of the module's `object_code` by name. Each prototype is a type of `ctypes`."""
+    return _load_functions(object_code(ir, processor), processor, prototypes)
+
+
+def _load_functions[F](
+    code: bytes, processor: Processor, prototypes: Mapping[str, Callable[[int], F]]
+) -> dict[str, F]:
     binding = _load_llvm()
     with no_fork:
         engine = binding.create_mcjit_compiler(parse(""), _target_machine(processor))
-        engine.add_object_file(binding.ObjectFileRef.from_data(_cached_object_code(ir, processor)))
+        engine.add_object_file(binding.ObjectFileRef.from_data(code))
         engine.finalize_object()
         functions = {}
         for name, prototype in prototypes.items():
@@ -152,13 +158,15 @@ def _notifying_observers(function: _Function) -> _Function:
     return call
 
 
-def _cached_object_code(ir: str, processor: Processor) -> bytes:
+def object_code(ir: str, processor: Processor) -> bytes:
+    """The module as an object: from the cache, or compiled now. Raises `KernelUnavailable`."""
     system = _load_llvm().get_default_triple()  # Machines with one home folder may differ in it.
     key = repr((ir, processor, compiler_version(), system, OPTIONS))
     code = read_cache("code", key)
     if code is None:
         try:
-            code = emit_object(ir, processor)
+            with no_fork:
+                code = emit_object(ir, processor)
         except RuntimeError as error:
             raise KernelUnavailable(f"LLVM cannot generate the code: {error}") from error
         write_cache("code", key, code)
