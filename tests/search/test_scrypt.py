@@ -103,8 +103,8 @@ def test_the_digests_are_those_of_hashlib_at_every_edge():
 
 
 @pytest.mark.usefixtures("code")
-@pytest.mark.parametrize("model", ["skylake-avx512", "znver4"])
-def test_avx512_has_pairs_unless_the_processor_is_a_zen(monkeypatch, model):
+@pytest.mark.parametrize("model", ["skylake-avx512", "znver4", "znver5"])
+def test_avx512_has_pairs_unless_the_processor_is_a_zen_4(monkeypatch, model):
     style = scrypt.style_for({"avx512"}, model)
     assert style.has_pairs == (model != "znver4")
     # LLVM divides the vectors if this processor's are narrower.

@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 from itertools import groupby
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.backends import feature_groups, host_processor
+from nonsuch.search.backends import ZEN_4, feature_groups, host_processor
 from nonsuch.search.generators import jit, romix
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.layout import offset_of, word_of
@@ -32,13 +32,13 @@ _PROBED_NONCES = range(190, 214)
 def style_for(groups: Collection[str], model: str) -> romix.Style:
     """For a processor with these groups of features, and this name in LLVM.
 
-    NEON has enough registers to use two for each vector. Zen 4 computes a vector of 512 bits in two
-    halves, so pairs would only add their swaps.
+    NEON has enough registers to use two for each vector. Unlike Zen 5, Zen 4 computes a vector of
+    512 bits in two halves, so pairs would only add their swaps.
     """
     return romix.Style(
         lanes=romix.LANES_MAX if {"avx512", "avx2", "neon"}.intersection(groups) else 4,
         can_rotate="avx512" in groups or "neon" in groups,
-        has_pairs="avx512" in groups and not model.startswith("znver"),
+        has_pairs="avx512" in groups and model not in ZEN_4,
     )
 
 
