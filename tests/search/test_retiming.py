@@ -2,7 +2,6 @@
 
 import ctypes
 import itertools
-import threading
 from dataclasses import replace
 from functools import cache
 
@@ -154,16 +153,12 @@ def test_a_running_search_changes_its_code_and_loses_no_share(machine):
 def test_no_measurement_is_disturbed_by_a_new_calibration(machine, monkeypatch):
     """`serial_part` would take the calls of the calibration for those of the search."""
     machine.calibrate_badly()
-    timers, seconds = set(), backends._time_scan
-    monkeypatch.setattr(
-        backends, "_time_scan", lambda *run: timers.add(threading.get_ident()) or seconds(*run)
-    )
     monkeypatch.setattr(machine, "monotonic", itertools.count(step=10).__next__)
     case = Case(PUZZLE, 10**8)
+    monkeypatch.setattr(code_loader, "start_if_allowed", lambda _: pytest.fail("a new thread"))
     assert search_rate(case, 0.05) > 0
     assert machine.loader.get(LAYOUT).backend.name == machine.names[-1]
     assert serial_part(case, 0) > 0
-    assert timers == {threading.get_ident()}
 
 
 def test_the_two_loads_lie_in_different_pages():

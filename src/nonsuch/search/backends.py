@@ -7,9 +7,9 @@ is kept in the cache. The candidates take turns, and the median of many short ru
 shared core, the best run would be that of the luckiest candidate. To compile them all takes longer
 than most searches, so these begin with the back end that usually wins (`first_kernel`).
 
-A calibration can be unlucky, and so can a load: on Zen 5, about one in 40 gets pages of memory in
-which the code has a third of its rate. So all code is timed in two loads, and a search that has run
-for some seconds times everything again (`retimed_kernel`).
+A calibration can be unlucky. So can a *load*, a copy of the code in memory: on Zen 5, about one in
+40 gets pages in which it has a third of its rate. So all code is timed in two loads, and a search
+that has run for some seconds times everything again (`retimed_kernel`).
 
 `NONSUCH_CPU_FEATURES` restricts what may be used, as a comma-separated list of the groups below:
 `sha` is the SHA instructions without AVX, `avx2` AVX2 lanes only, `sha,avx2` both together, `sse2`
@@ -75,8 +75,9 @@ _STREAMS_BONUS = 1.1
 the loop is only as fast as the others; alone, or with versions, it is up to 1.4 times as fast."""
 
 _WAYS_HANDICAP = 0.95
-"""Several vectors in turn, or stages, lose a close result. Their code is longer: several vectors
-are about a tenth slower than one, once a second thread runs on the core."""
+"""Several vectors in turn lose a close result. Their code is longer, so it is about a tenth slower
+than that of one vector once a second thread runs on the core. Stages lose too, since they move
+more words to and from memory."""
 
 ZEN_4 = "znver3", "znver4"
 """LLVM's names for AMD's Zen 4. LLVM 15 takes it for Zen 3, which has no AVX-512."""
@@ -243,7 +244,8 @@ _USUAL = "avx512-32", "sha-3", "avx2-16", "neon-8"
 _USUAL_OF_MODEL = dict.fromkeys(ZEN_4, ("sha+avx512",)) | {
     "znver5": ("avx512-32x3", "avx512-16x3", "avx512-16x2")
 }
-"""What comes before these. On Zen 5, an instruction takes two cycles, and four start in each."""
+"""What these models take first. Zen 5 starts four instructions in each cycle, and each takes two
+cycles. So it needs eight independent instructions, which stages provide."""
 
 _WIDEST_FIRST = "avx512", "avx2", "sse2"
 """Of these groups, only the first that is allowed has vectors that are worth measuring."""
@@ -380,7 +382,7 @@ def first_kernel(layout: Layout) -> Kernel:
 
 
 def retimed_kernel(layout: Layout) -> Kernel:
-    """The same after a new calibration, which replaces the cached one, in the faster load."""
+    """Calibrate again and replace the cached rates. Returns the faster load of the winner."""
     layout, backend, processor = _select_code(layout, _measured_again)
     scan, _ = _fastest_loads([backend], layout, processor)[backend]
     return Kernel(backend, scan)

@@ -36,7 +36,7 @@ CALIBRATION_WORTH_NONCES = 2**28
 """Some seconds of a kernel. A calibration takes about a second, and may raise the rate by 20 %."""
 
 RETIME_SECONDS = 5.0
-"""How long a kernel searches before it is timed again, which takes one thread some 0.3 s."""
+"""From the first use of a kernel until it is timed again, which takes one thread some 0.3 s."""
 
 
 class _CacheEntry[T]:
@@ -134,7 +134,7 @@ class CodeLoader[K: Hashable, T]:
 
 
 class _KernelLoader(CodeLoader[Layout, Kernel]):
-    """A search gets the `first_kernel` soon; a long one the `best_kernel`, and has it retimed."""
+    """A search gets the `first_kernel`; a long one the `best_kernel`, then the `retimed_kernel`."""
 
     def __init__(self) -> None:
         super().__init__(backends.best_kernel, CALIBRATION_WORTH_NONCES)
@@ -153,7 +153,7 @@ class _KernelLoader(CodeLoader[Layout, Kernel]):
     def missed(self, key: Layout, nonces: int, ahead: int) -> None:
         if self.get(key) is None:
             self.first.missed(key, nonces, ahead)
-        elif super().get(key) is None:
+        elif not (super().get(key) or self.retimed.get(key)):
             super().missed(key, nonces, ahead)
         elif nonces:  # Not for the next segment, whose kernel has not begun.
             self.retimed.missed(key, nonces, ahead)

@@ -257,7 +257,7 @@ class ScannerChoice:
     def load_code(self, *, is_long: bool = True, is_retimed: bool = False) -> None:
         """Have the generated code for this search in memory; if it `is_long`, the best, and GPUs.
 
-        If it `is_retimed` now, no thread does that during the search.
+        With `is_retimed`, the kernels are timed again now, and not during the search.
         Raises `LocalError` for processor features that make no sense.
         """
         layouts = {part.field.layout: part for part in self.segments if part.field is not None}

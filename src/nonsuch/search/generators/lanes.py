@@ -280,7 +280,7 @@ class _StagedScan(LaneScan):
         return "0"
 
     def _emit_fence(self, name: str) -> str:
-        """Also keep the order. To save registers, LLVM would write one stage after the other."""
+        """Fix the order of the instructions: LLVM would write one stage after the other."""
         if self._stage_of and self.lines is self.varying:
             return self.in_register(self.vector, name, "v")
         return super()._emit_fence(name)

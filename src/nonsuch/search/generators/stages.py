@@ -23,7 +23,7 @@ from nonsuch.search.generators.vector_ir import Names, Vectors
 
 
 def schedule(graph: Graph, sources: Mapping[int, Sequence[int]], stages: int) -> dict[int, int]:
-    """The stage of each node, in the order of a pass. Each node comes as late as possible.
+    """The stage of each node, as late as possible. The keys have the order of the instructions.
 
     `sources` has the varying operands of each varying node, in the order of the graph.
     """
@@ -35,6 +35,7 @@ def schedule(graph: Graph, sources: Mapping[int, Sequence[int]], stages: int) ->
             height[source] = max(height[source], height[index])
     depth = -(-max(height.values()) // stages)
     places = {index: divmod(stages * depth - height[index], depth) for index in sources}
+    # A place is a stage and a depth in it. To sort by the depth first interleaves the stages.
     return {index: places[index][0] for index in sorted(places, key=lambda n: places[n][::-1])}
 
 
