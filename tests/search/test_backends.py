@@ -137,11 +137,11 @@ def test_a_clock_that_moves_in_steps_does_not_mislead_the_calibration(
 
 
 def test_several_vectors_must_win_clearly() -> None:
-    assert Calibration({"avx512-16": 100, "avx512-32": 104}).best == "avx512-16"
-    assert Calibration({"avx512-16": 100, "avx512-32": 107}).best == "avx512-32"
-    assert Calibration({"avx512-16": 100, "avx512-16x2": 104}).best == "avx512-16"
-    assert Calibration({"avx512-48": 102, "avx512-16x3": 100}).best == "avx512-48"
-    assert Calibration({"avx512-8": 100, "avx512-16": 104}, bits=64).best == "avx512-8"
+    assert Calibration({"avx512-16": 100, "avx512-32": 101.5}).best == "avx512-16"
+    assert Calibration({"avx512-16": 100, "avx512-32": 103.5}).best == "avx512-32"
+    assert Calibration({"avx512-16": 100, "avx512-16x2": 101.5}).best == "avx512-16"
+    assert Calibration({"avx512-48": 101, "avx512-16x3": 100}).best == "avx512-48"
+    assert Calibration({"avx512-8": 100, "avx512-16": 101.5}, bits=64).best == "avx512-8"
 
 
 @pytest.mark.parametrize(

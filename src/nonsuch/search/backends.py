@@ -74,10 +74,11 @@ _STREAMS_BONUS = 1.1
 """The assembly loop wins a close result. If another program shares the core during the calibration,
 the loop is only as fast as the others; alone, or with versions, it is up to 1.4 times as fast."""
 
-_WAYS_HANDICAP = 0.95
+_WAYS_HANDICAP = 0.98
 """Several vectors in turn lose a close result. Their code is longer, so it is about a tenth slower
 than that of one vector once a second thread runs on the core. Stages lose too, since they move
-more words to and from memory."""
+more words to and from memory. The factor is small, as a long search is retimed beside its threads.
+"""
 
 ZEN_4 = "znver3", "znver4"
 """LLVM's names for AMD's Zen 4. LLVM 15 takes it for Zen 3, which has no AVX-512."""
