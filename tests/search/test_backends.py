@@ -1,5 +1,6 @@
 """Choosing code for a processor, keeping it on disk, and doing without."""
 
+import itertools
 import os
 import re
 import subprocess
@@ -177,6 +178,20 @@ def test_a_hopeless_back_end_is_only_probed(monkeypatch: pytest.MonkeyPatch) -> 
     assert measured.rates == pytest.approx(rates)
     assert rows["sha+avx2"] == 3
     assert min(rows["sha-3"], rows["avx2-8"]) > 10 * backends.CALIBRATION_ROUNDS
+
+
+def test_a_candidate_that_wakes_the_vector_units_up_is_still_measured(monkeypatch):
+    """On an Ice Lake, the first one had 56 MH/s in place of 249, in 2 calibrations of 60."""
+    rates, calls = {"avx512-16": 3.5e8, "avx512-32": 3e8}, itertools.count()
+
+    def seconds(name, count):
+        return count * 2_000 / rates[name] * (6.5 if next(calls) < 3 else 1)
+
+    monkeypatch.setattr(backends, "_two_loads", lambda _, each, __: [each.name])
+    monkeypatch.setattr(backends, "_time_scan", seconds)
+    candidates = [each for each in BACKENDS["x86_64"] if each.name in rates and each.bits == 32]
+    measured = backends._time_backends(candidates, HEADER, jit.Processor("", ""))
+    assert measured.rates == pytest.approx(rates)
 
 
 @needs_compiler

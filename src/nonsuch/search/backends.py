@@ -63,9 +63,10 @@ _CALIBRATION_BYTES = 28
 _CALIBRATION_REPEATS = 8
 """The blocks of a tail, or the endings of a stem, if the timed code has a loop for these."""
 
-_HOPELESS_FACTOR = 5
+_HOPELESS_FACTOR = 20
 """A candidate that is this many times slower than another in the probe is not measured further.
-On Zen 3, SHA instructions beside AVX2 instructions are 100 times slower than either alone."""
+On Zen 3, SHA instructions beside AVX2 instructions are 100 times slower than either alone. But on
+Intel, a good candidate is six times slower in its probe if the vector units are still waking up."""
 
 _CALIBRATION_ROWS_MAX = 500
 """The rows of `CALIBRATION_SECONDS` at 1 GH/s, which is several times the rate of any thread."""
