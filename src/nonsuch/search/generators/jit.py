@@ -160,7 +160,8 @@ def _notifying_observers(function: _Function) -> _Function:
 
 def object_code(ir: str, processor: Processor) -> bytes:
     """The module as an object: from the cache, or compiled now. Raises `KernelUnavailable`."""
-    system = _load_llvm().get_default_triple()  # Machines with one home folder may differ in it.
+    with no_fork:  # Each call of LLVM holds a lock of llvmlite.
+        system = _load_llvm().get_default_triple()  # Machines with one home folder may differ.
     key = repr((ir, processor, compiler_version(), system, OPTIONS))
     code = read_cache("code", key)
     if code is None:
