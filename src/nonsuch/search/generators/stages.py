@@ -34,9 +34,10 @@ def schedule(graph: Graph, sources: Mapping[int, Sequence[int]], stages: int) ->
         for source in sources[index]:
             height[source] = max(height[source], height[index])
     depth = -(-max(height.values()) // stages)
-    places = {index: divmod(stages * depth - height[index], depth) for index in sources}
-    # A place is a stage and a depth in it. To sort by the depth first interleaves the stages.
-    return {index: places[index][0] for index in sorted(places, key=lambda n: places[n][::-1])}
+    positions = {index: divmod(stages * depth - height[index], depth) for index in sources}
+    # A position is a stage and a depth in it. To sort by the depth first interleaves the stages.
+    order = sorted(positions, key=lambda index: positions[index][::-1])
+    return {index: positions[index][0] for index in order}
 
 
 class Frames:
