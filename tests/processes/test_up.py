@@ -370,10 +370,14 @@ def test_miners_that_are_killed_frozen_and_lie(
     pool = up("--nodes", "2", "--control", "--no-traffic")
     upto = hash_count(0.5)
     pool.do("jobs", {"message": "without end", "upto": ENDLESS})
+
+    def has_passed_trial(now: Tables, miner: str) -> bool:
+        """A miner on trial has leases of 5 ms, and none while it waits for their audits."""
+        return any(each.stop - each.start > upto // 10 for each in shards_of(now, miner, "leased"))
+
+    pool.see_until(lambda now: has_passed_trial(now, "miner-1"))
+    pool.see_until(lambda now: has_passed_trial(now, "miner-2"))
     pool.do("jobs", {"message": "a miner dies", "upto": upto})
-    pool.see_until(
-        lambda now: all(shards_of(now, miner, "leased") for miner in ("miner-1", "miner-2"))
-    )
     assert pool.do("nodes/miner-1/kill") == "miner-1 was killed."
     tables = pool.see_told("miner-1 was killed: its")
     assert tables.nodes["miner-1"].state == "dead"
