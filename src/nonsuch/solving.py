@@ -258,10 +258,9 @@ def _search_at_pool(
     from nonsuch.search.engines.background_loop import run_beside
 
     validate_progress(progress)
-    _, puzzle, target, _ = series.question
     proofs: list[Proof] = []
     ask = partial(search_series, series, pool, token, tls, results=proofs)
-    with search_observer(progress, puzzle, target, series.missing) as observe:
+    with search_observer(progress) as observe:
         try:
             run_beside(lambda report: run_until_due(ask(observe=report), is_due), observe)
         except WorkCancelled:

@@ -7,7 +7,6 @@ import json
 import math
 import random
 import re
-from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
@@ -239,7 +238,7 @@ def test_a_narrow_terminal_shows_what_matters_first(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(terminal.errors, "console", Console(stderr=True, width=80))
     best = nonsuch.presets.plain(b"x").prove(12_345_678_901)
     progress = nonsuch.Progress(6 * 10**9, 10**10, 120.0, best)
-    with command_bar(partial(describe_search, None), "starting") as show:
+    with command_bar(describe_search, "starting") as show:
         show(progress)
     assert "60% · 1 min 20 s left · 50.0 MH/s" in drawn.getvalue()
     described = _job_bar_state(Progressed("a", 6, 10, 2.0, 3, 5), None).text

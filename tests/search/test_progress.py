@@ -128,3 +128,25 @@ def test_an_experiment_may_have_a_parameter_of_that_name() -> None:
         parameters = (Parameter("progress", "the value", 0.5),)
 
     assert nonsuch.study.run(Own, processes=1, progress=0.25)[0]["value"] == 0.25
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ({"zeros": 2}, 256),
+        ({"zeros": 4, "count": 3}, 3 * 16**4),
+        ({"zeros": 4, "threads": 2}, 16**4),
+        ({"upto": 999}, None),
+        ({"equals": nonsuch.Puzzle("a").prove(7).hexdigest, "upto": 999}, None),
+    ],
+)
+def test_each_report_has_the_expected_work(options, expected) -> None:
+    reports = []
+    nonsuch.solve("a", **options, progress=reports.append)
+    assert {report.expected for report in reports} == {expected}
+
+
+def test_the_reports_of_a_search_have_the_expected_work() -> None:
+    reports, target = [], nonsuch.Target.from_zero_digits(3)
+    nonsuch.search("a", range(10**6), nonsuch.First(target), progress=reports.append)
+    assert {report.expected for report in reports} == {16**3}

@@ -12,14 +12,15 @@ from dataclasses import dataclass
 
 from nonsuch.support.text.formatting import format_duration, format_hashes, format_part, format_rate
 from nonsuch.support.text.progress_bars import BarState, observer_of
-from nonsuch.work.puzzle import Proof, Puzzle
-from nonsuch.work.questions import expected_work
-from nonsuch.work.target import Target
+from nonsuch.work.puzzle import Proof
 
 
 @dataclass(frozen=True, slots=True)
 class Progress:
     """The state of a search: nonces hashed, their total, the seconds so far, and the best proof.
+
+    With a target, a search ends after `expected` hashes on average, so a bar shows `hashes` of
+    `expected`. That is None if the search has no target, or looks for one given hash.
 
     All nonces before `next_nonce` are searched. A pool does not report that number.
 
@@ -34,6 +35,7 @@ class Progress:
     seconds: float
     best: Proof | None
     next_nonce: int | None = None
+    expected: int | None = None
 
     @property
     def rate(self) -> float:
@@ -43,29 +45,17 @@ class Progress:
 
 def search_observer(
     progress: Callable[[Progress], None] | bool | None,
-    puzzle: Puzzle,
-    target: Target | None,
-    count: int = 1,
 ) -> AbstractContextManager[Callable[[Progress], None] | None]:
-    """`observer_of` for a search that `count` proofs for `target` end; None if no proof ends it."""
-
-    def expected() -> int | None:
-        work = expected_work(puzzle, target)
-        return work and work * count
-
-    return observer_of(
-        progress,
-        lambda now: describe_search(expected(), now),
-        lambda now: _format_summary(expected(), now),
-    )
+    """`observer_of` for a search."""
+    return observer_of(progress, describe_search, _format_summary)
 
 
-def describe_search(expected: int | None, now: Progress) -> BarState:
-    """The bar of a search; `expected` is its `expected_work`."""
+def describe_search(now: Progress) -> BarState:
+    """The bar of a search."""
     details = [format_hashes(now.hashes)]
     if now.best is not None:
         details.append(f"best {now.best.hexdigest[:20]}… at {now.best.nonce}")
-    return bar_state(now.hashes, now.total, now.rate, expected, details)
+    return bar_state(now.hashes, now.total, now.rate, now.expected, details)
 
 
 def bar_state(
@@ -93,6 +83,7 @@ def _format_eta(hashes: int, total: int, rate: float, expected: int | None) -> s
     return f"about {format_duration(ahead / rate)} left on average"
 
 
-def _format_summary(expected: int | None, last: Progress) -> str:
+def _format_summary(last: Progress) -> str:
     work = f"{format_hashes(last.hashes)} in {format_duration(last.seconds)}"
-    return f"{_percent_text(last.hashes, last.total, expected)} · {work} · {format_rate(last.rate)}"
+    percent = _percent_text(last.hashes, last.total, last.expected)
+    return f"{percent} · {work} · {format_rate(last.rate)}"

@@ -107,22 +107,17 @@ class Series:
         yield from map(self._count_proof, proofs)
         self.next_nonce = searched.stop
 
-    @property
-    def expected_work(self) -> int | None:
-        """The average number of hashes for the missing proofs; None if chance does not decide."""
-        work = expected_work(self.question.puzzle, self.question.target)
-        return work and work * self.missing
-
     def progress(self, now: Progress) -> Progress:
         """Take that of the running search, and return that of the whole series."""
         self._update_best(now.best)
         self.seconds = self._seconds_before + now.seconds
         if now.next_nonce is not None and not self._is_batch:  # A batch keeps its proofs till then.
             self.next_nonce = now.next_nonce
-        _, _, target, nonces = self.question
+        _, puzzle, target, nonces = self.question
         best = self.best if target is None else self._unless_far(now.best) or self.best
-        total = nonces.stop - nonces.start
-        return Progress(self.hashes + now.hashes, total, self.seconds, best, self.next_nonce)
+        hashes, total = self.hashes + now.hashes, nonces.stop - nonces.start
+        expected = expected_work(puzzle, target, self.found + self.missing)
+        return Progress(hashes, total, self.seconds, best, self.next_nonce, expected)
 
     def _restore_saved(self, saved: SavedProgress) -> Iterator[Proof]:
         start = self.question.nonces.start

@@ -111,8 +111,7 @@ class Solver:
 
     def all_proofs(self, progress: Callable[[Progress], None] | bool | None) -> list[Proof]:
         """All that the series finds, with the `progress` of Python's functions."""
-        _, puzzle, target, _ = self.series.question
-        with search_observer(progress, puzzle, target, self.series.missing) as observe:
+        with search_observer(progress) as observe:
             with closing(self.proofs(observe)) as proofs:
                 found = list(proofs)
             if self.series.stopped and isinstance(observe, Bar):

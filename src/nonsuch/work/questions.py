@@ -240,13 +240,13 @@ class Question(NamedTuple):
         return None if id_of is None else id_of(proof.puzzle.preimage(proof.nonce))
 
 
-def expected_work(puzzle: Puzzle, target: Target | None) -> int | None:
-    """The average number of hashes until a target is met; None if chance does not decide that.
+def expected_work(puzzle: Puzzle, target: Target | None, count: int = 1) -> int | None:
+    """The average number of hashes for `count` proofs; None if chance does not decide that.
 
     A given hash is found only because it was made from a nonce of the range.
     """
     bits = min(8 * puzzle.function.size, DIGEST_BITS)
-    return None if target is None or target.zero_bits >= bits else target.work
+    return None if target is None or target.zero_bits >= bits else count * target.work
 
 
 def check_range(puzzle: Puzzle, nonces: range) -> None:

@@ -176,7 +176,7 @@ class _SolveRun:
     def _proofs_with_bar(self, solver: Solver) -> Generator[Proof]:
         """The bar must not stand in the lines of a proof, nor in the unfinished line of JSON."""
         series, is_document = solver.series, self.task.question.subject.preset.document is not None
-        bar, is_tty = command_bar(partial(describe_search, series.expected_work)), output.is_tty
+        bar, is_tty = command_bar(describe_search), output.is_tty
 
         def show(progress: Progress) -> None:
             if not (is_tty and self.settings.json and series.found):

@@ -87,7 +87,7 @@ class Job:
         """A search ends at a nonce that meets this. Several proofs are named as shares instead."""
         if self.target is not None and self.until is None:
             self.share_limit = limit_above(self.target)
-        self.expected = float(opened.count * (expected_work(self.puzzle, self.target) or 0))
+        self.expected = float(expected_work(self.puzzle, self.target, opened.count) or 0)
 
         # Whose turn it is.
         self.user = opened.user

@@ -26,7 +26,7 @@ from nonsuch.support.basics.plain_numbers import whole_number_within
 from nonsuch.support.system.interruptible_waits import Latch
 from nonsuch.work.hashcash import Stamp, unfinished_stamp
 from nonsuch.work.puzzle import Proof
-from nonsuch.work.questions import Question
+from nonsuch.work.questions import Question, expected_work
 
 _WANTED: set[object] = set()
 """Open jobs that have a callback, or whose id the program has read. The program waits for them,
@@ -65,7 +65,7 @@ class Ticket:
     `status` is the pool's latest report, and `final` the progress at the answer. For a detached
     job, `accepted` is done when the pool has it, and None once its call has returned. `stamp` is
     the caller's own text of a stamp. `complete` is the call that completes the job, while that
-    waits in the thread for answers.
+    waits in the thread for answers. A job `has_ended` once the pool has answered or cancelled it.
     """
 
     question: Question
@@ -73,6 +73,7 @@ class Ticket:
     count: int | None = None
     is_detached: bool = False
     is_paused: bool = False
+    has_ended: bool = False
     priority: int = 0
     stamp: bytes | str = ""
     status: messages.Status | None = None
@@ -117,20 +118,25 @@ class Ticket:
     def progress(self) -> Progress:
         """See `Job`."""
         (_, puzzle, _, nonces), status = self.question, self.status
-        total = nonces.stop - nonces.start
         if self.final is not None or status is None:
-            return self.final or Progress(0, total, 0.0, None)
+            return self.final or self.progress_at(0, 0.0, None)
         nonce, best = status.nonce, self._best
         if nonce is not None and nonce in nonces and (best is None or best.nonce != nonce):
             best = self._best = puzzle.prove(nonce)
-        return Progress(status.done, total, status.seconds, best)
+        return self.progress_at(status.done, status.seconds, best)
+
+    def progress_at(self, hashes: int, seconds: float, best: Proof | None) -> Progress:
+        """Its progress after this work."""
+        _, puzzle, target, nonces = self.question
+        expected = expected_work(puzzle, target, self.submit.count)
+        return Progress(hashes, nonces.stop - nonces.start, seconds, best, expected=expected)
 
     def wait[T](
         self, latch: Latch[T], seconds: float, progress: Callable[[Progress], None] | bool | None
     ) -> None:
         """Short waits, because on Windows Ctrl-C ends no long one."""
         deadline, reported = monotonic() + seconds, None
-        with search_observer(progress, self.question.puzzle, self.question.target) as observe:
+        with search_observer(progress) as observe:
             while not latch.is_open and (seconds := deadline - monotonic()) > 0:
                 if observe is not None and self.status is not reported:
                     reported = self.status
