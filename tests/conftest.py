@@ -17,6 +17,7 @@ from tests.helpers.code_cache import code_kept
 # The tests start the program in several ways, and expect the same hints.
 os.environ["NONSUCH_PROGRAM"] = "nonsuch"
 os.environ.pop("NONSUCH_POOL", None)  # Or tests would send jobs to the developer's own pool.
+os.environ.pop("NONSUCH_USER", None)  # Or all users of a test would be one.
 os.environ.pop("UV_RUN_RECURSION_DEPTH", None)  # `uv run pytest` sets it.
 
 # A busy machine may take as long as it needs, and every run tries the same examples.

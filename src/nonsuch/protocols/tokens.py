@@ -21,6 +21,9 @@ TOKEN_VARIABLE = "NONSUCH_TOKEN"  # the name of the variable, not a secret
 UPSTREAM_TOKEN_VARIABLE = "NONSUCH_UPSTREAM_TOKEN"
 """For the pool of a relay, or of a node with `--pool`. These may have their own token too."""
 
+USER_VARIABLE = "NONSUCH_USER"
+"""A secret text by which a pool knows whose jobs these are, instead of the state folder's."""
+
 OFFER_VARIABLE = "NONSUCH_OFFER_TOKEN"
 """Set for a fleet's pool if the fleet has made its token: the owner's commands need that too."""
 

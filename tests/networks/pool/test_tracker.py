@@ -231,7 +231,7 @@ def test_a_detached_answer_is_listed_until_its_owner_has_read_it():
     ):
         user.asks(request)
         network.runs(10)
-        assert len([*answers.unfetched("anna")]) == count
+        assert len([*answers.of_user("anna", only_unfetched=True)]) == count
 
 
 @pytest.mark.parametrize(("size", "count"), [(10, 1), (8000, 1), (2**16, 1), (10, 10_000)])

@@ -23,29 +23,33 @@ def job_state(*, finished: bool = False, paused: bool, queued: bool) -> JobState
 
 
 class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
-    """A job at the pool. `done` of `total` nonces; `returned` shards wait in its queue.
+    """A row of `Client.jobs` and `Client.own_jobs`: the id of a `job`, and its `state`.
 
-    `function` names its hash function. `why` says why it is not running, or is empty.
-    `characters` is the best `nonce` as it stands in the text, if that is not the plain number.
+    `done` of `total` nonces are searched, from `first` to `last`, in `seconds`. `rate` is in hashes
+    a second. `why` says why the job is not running, or is empty. `nonce` is the answer, or the best
+    nonce so far; `Client.job` checks an answer. `characters` is that nonce as it stands in the
+    text, if that is not the plain number.
 
-    `text` is its message, shortened, and `wanted` its target in words. `owner` is the name of its
-    user, and it is `mine` if that user has asked. `seconds` is its age, without the pool's
-    downtime. A `finished` job has an answer that no client has fetched. For the last five fields
-    see `messages.Status`.
+    `text` is the message, shortened, `function` the hash function, and `wanted` the target in
+    words. An open job needs `expected` hashes on average, or 0 if chance does not decide that. It
+    has `found` some of its `count` proofs. `owner` is the name of its user, and it is `mine` if
+    that user has asked. Of a job that is `gone`, the pool has only the id and the state.
+
+    `leases`, `returned` and `audits` count its shards, and `watchers` its clients.
     """
 
     job: str
-    first: int
-    last: int
-    done: int
-    total: Annotated[int, Meta(ge=1)]
-    leases: int
-    returned: int
-    audits: int
-    rate: float
-    watchers: int
-    nonce: int | None
-    seconds: float
+    first: int = 0
+    last: int = 0
+    done: int = 0
+    total: Annotated[int, Meta(ge=0)] = 0
+    leases: int = 0
+    returned: int = 0
+    audits: int = 0
+    rate: float = 0.0
+    watchers: int = 0
+    nonce: int | None = None
+    seconds: float = 0.0
     function: str = "sha256"
     why: str = ""
     characters: str = ""
@@ -59,6 +63,14 @@ class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
     count: int = 1
     found: int = 0
     expected: float = 0.0
+    gone: Literal["", "cancelled", "expired"] = ""
+
+    @property
+    def state(self) -> JobState | Literal["expired"]:
+        """A finished job has no `nonce` if none meets its target. An expired one has lost it."""
+        return self.gone or job_state(
+            finished=self.finished, paused=self.paused, queued=bool(self.why)
+        )
 
 
 class MinerStatistics(msgspec.Struct, frozen=True, kw_only=True):

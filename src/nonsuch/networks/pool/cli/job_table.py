@@ -9,7 +9,7 @@ from itertools import islice
 from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.cli.progress import expected_of, has_end
 from nonsuch.networks.pool.facts import HIGHEST
-from nonsuch.networks.pool.statistics import JobStatistics, job_state
+from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.support.text.formatting import (
     format_age,
     format_characters,
@@ -41,7 +41,7 @@ def waiting_lines(jobs: Sequence[JobStatistics]) -> Iterator[str]:
     """One line for each reason why jobs are queued."""
     waiting = defaultdict[str, list[str]](list)
     for job in jobs:
-        if _format_state(job) == "queued":
+        if job.state == "queued":
             waiting[job.why].append(job.job)
     for why, ids in islice(waiting.items(), JOBS_LISTED_MAX):
         yield printable(f"queued   {ids[0] if len(ids) == 1 else plural(len(ids), 'job')}: {why}")
@@ -51,9 +51,8 @@ def listed_jobs(jobs: Sequence[JobStatistics]) -> list[JobStatistics]:
     """The jobs for a short table, in their order. A large batch hides no other owner or state."""
     seen, ranks = Counter[tuple[bool, str, str]](), []
     for index, job in sorted(enumerate(jobs), key=lambda pair: -pair[1].priority):
-        state = _format_state(job)
-        seen[group := (job.mine, job.owner, state)] += 1
-        ranks.append((seen[group], not job.mine, state != "running", index))
+        seen[group := (job.mine, job.owner, job.state)] += 1
+        ranks.append((seen[group], not job.mine, job.state != "running", index))
     return [jobs[index] for index in sorted(rank[-1] for rank in sorted(ranks)[:JOBS_LISTED_MAX])]
 
 
@@ -87,7 +86,7 @@ def _main_columns(jobs: Sequence[JobStatistics]) -> Columns:
     return _nonempty_columns(
         {
             "job": [printable(job.job) for job in jobs],
-            "state": [*map(_format_state, jobs)],
+            "state": [job.state for job in jobs],
             "done": [*map(_format_progress, jobs)],
             # The seconds of a finished job say how long it took, not how old it is.
             "age": ["" if job.finished else format_age(job.seconds) for job in jobs],
@@ -116,10 +115,6 @@ def _nonempty_columns(columns: Columns) -> Columns:
 def _table_width(columns: Columns) -> int:
     widths = (max(map(width_of, [title, *cells])) for title, cells in columns.items())
     return sum(widths) + _GAP_WIDTH * (len(columns) - 1)
-
-
-def _format_state(job: JobStatistics) -> str:
-    return job_state(finished=job.finished, paused=job.paused, queued=bool(job.why))
 
 
 def _format_progress(job: JobStatistics) -> str:

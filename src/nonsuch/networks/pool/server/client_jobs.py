@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections import OrderedDict, defaultdict
 from collections.abc import Iterable, Mapping
 from itertools import islice
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -53,7 +54,8 @@ STATUSES_MAX = 500
 
 NOT_YOURS = (
     "another person has submitted this job: with a key, you can cancel jobs of your own; with its"
-    " token, the owner of the pool can cancel all"
+    " token, the owner of the pool can cancel all; to keep your jobs on a new machine, set"
+    " NONSUCH_USER or user= to a secret of your own"
 )
 
 CANCELLED = "this job was cancelled"
@@ -85,6 +87,14 @@ class Watcher(msgspec.Struct):
     proofs: tuple[int, ...] = ()
 
 
+class SetAside(NamedTuple):
+    """A job of the journal that the pool cannot continue, and `why`."""
+
+    opened: records.JobOpened
+    why: str
+    order: int
+
+
 class ClientJobs:
     """Everything that clients can ask for."""
 
@@ -92,8 +102,7 @@ class ClientJobs:
         self.pool = pool
         self.open: dict[str, ClientJob] = {}
         self.finished = FinishedJobs(pool)
-        self.aside: dict[str, tuple[records.JobOpened, str]] = {}
-        """The jobs that are set aside, with the reasons."""
+        self.aside: dict[str, SetAside] = {}
         self.watched = defaultdict[int, OrderedDict[ClientJob, None]](OrderedDict)
         self.due = defaultdict[int, dict[ClientJob, None]](dict)
         """By connection: its jobs, and those of them that have progress to report."""
@@ -170,7 +179,8 @@ class ClientJobs:
         if withdraw.final and name in finished.kept:
             finished.mark_fetched(name, peer.person)
         elif withdraw.final and not (name in self.pool.jobs or name in finished.gone):
-            finished.mark_gone(records.JobGone(name, expired=False, user=peer.user))
+            gone = records.JobGone(name, expired=False, user=peer.user)
+            finished.mark_gone(gone, self.pool.next_order())
         job = self._find_open_job(peer, withdraw)
         self._require_access(peer, withdraw, job.opened)
         job.add_watcher(peer, fetches=False)
@@ -189,9 +199,9 @@ class ClientJobs:
 
     def _cancel_set_aside_job(self, peer: PoolSession, withdraw: messages.Withdraw) -> None:
         pool, name = self.pool, withdraw.job
-        self._require_access(peer, withdraw, self.aside[name][0])
-        opened, _ = self.aside.pop(name)
-        self.finished.mark_gone(records.JobGone(name, expired=False, user=opened.user))
+        self._require_access(peer, withdraw, self.aside[name].opened)
+        opened, _, order = self.aside.pop(name)
+        self.finished.mark_gone(records.JobGone(name, expired=False, user=opened.user), order)
         pool.send(peer.number, messages.Ended(name, "withdrawn", "cancelled"))
         pool.emit(facts.JobEnded(name, "withdrawn", peer.name, peer.address))
 
@@ -204,8 +214,7 @@ class ClientJobs:
 
     def _refuse_if_set_aside(self, peer: PoolSession, request: _OfJob) -> None:
         if request.job in self.aside:
-            reason = f"the job is kept for a later start: {self.aside[request.job][1]}"
-            raise self.refusal(peer, request, reason, "aside")
+            raise self.refusal(peer, request, self.aside[request.job].why, "aside")
 
     def _find_open_job(self, peer: PoolSession, request: _OfJob) -> ClientJob:
         """The open job that a client names. Raises `RequestRefused` if clients have no such job."""
@@ -256,7 +265,7 @@ class ClientJobs:
         pool = self.pool
         pool.replace(LIFE_SUBJECT, records.Life(replay.life + 1))
         for gone in replay.gone.values():
-            self.finished.remember(gone)
+            self.finished.remember(gone, pool.next_order())
         for closed in replay.closed.values():
             self.finished.keep(closed, pool.next_order())
         pool.counts["restored"] = len(self.finished.kept)
@@ -267,7 +276,8 @@ class ClientJobs:
             try:
                 puzzle = validate_job(saved.opened, pool.settings)
             except LocalError as error:
-                self.aside[saved.opened.job] = saved.opened, str(error)
+                why = f"the job is kept for a later start: {error}"
+                self.aside[saved.opened.job] = SetAside(saved.opened, why, pool.next_order())
                 pool.emit(facts.JobSetAside(saved.opened.job, str(error)))
             else:
                 self._restore_job(saved, puzzle)
@@ -416,7 +426,8 @@ class ClientJob(Job):
             del self._jobs.watched[number][self]
             self._jobs.due[number].pop(self, None)
         if self.ended and not self.is_transient:
-            self._jobs.finished.mark_gone(records.JobGone(self.id, expired=False, user=self.user))
+            gone = records.JobGone(self.id, expired=False, user=self.user)
+            self._jobs.finished.mark_gone(gone, self.order)
         if self.ended:
             self._notify_watchers(messages.Ended(self.id, self.ended, "cancelled"))
             node = self.flow if self.ended_by[1] in ("", self.flow) else ""

@@ -11,6 +11,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter, OrderedDict
 from collections.abc import Iterator
+from itertools import chain
 
 from msgspec.structs import replace
 
@@ -75,8 +76,8 @@ class FinishedJobs:
         """Keep an answer that is in the journal. `order` is that of its job."""
         self._add(closed, order)
         while holdings := self._holdings_to_cut():
-            opened = self._remove(holdings.oldest_of_largest())[0].opened
-            self.mark_gone(JobGone(opened.job, expired=True, user=opened.user))
+            oldest, order = self._remove(holdings.oldest_of_largest())
+            self.mark_gone(JobGone(oldest.opened.job, expired=True, user=oldest.opened.user), order)
 
     def _holdings_to_cut(self) -> Holdings | None:
         """Those of which an answer must expire; None if there is room for all."""
@@ -114,20 +115,24 @@ class FinishedJobs:
             self._add(replace(closed, fetched=True), self._remove(job)[1])
             self._pool.replace(JOB_SUBJECT + job, self.kept[job])
 
-    def unfetched(self, user: str, after: int = 0) -> Iterator[tuple[int, JobClosed]]:
-        """The answers that wait for this user, by the order of their jobs, and with it."""
-        jobs = sorted(self._unfetched.jobs.get(user, ()), key=self._orders.__getitem__)
-        for job in jobs[bisect_right(jobs, after, key=self._orders.__getitem__) :]:
-            yield self._orders[job], self.kept[job]
+    def of_user(
+        self, user: str, after: int = 0, *, only_unfetched: bool
+    ) -> Iterator[tuple[int, JobClosed | JobGone]]:
+        """This user's jobs by their order, and with it: O(n) of these jobs."""
+        kinds = [self._unfetched] + ([] if only_unfetched else [self._fetched, self._gone])
+        order_of = self._orders.__getitem__
+        jobs = sorted(chain(*(kind.jobs.get(user, ()) for kind in kinds)), key=order_of)
+        for job in jobs[bisect_right(jobs, after, key=order_of) :]:
+            yield order_of(job), self.kept.get(job) or self.gone[job]
 
-    def mark_gone(self, gone: JobGone) -> None:
+    def mark_gone(self, gone: JobGone, order: int) -> None:
         """Replace all records of a job by this one."""
         self._pool.replace(JOB_SUBJECT + gone.job, gone)
-        self.remember(gone)
+        self.remember(gone, order)
 
-    def remember(self, gone: JobGone) -> None:
+    def remember(self, gone: JobGone, order: int) -> None:
         """Remember an id that is in the journal."""
-        self.gone[gone.job] = gone
+        self.gone[gone.job], self._orders[gone.job] = gone, order
         self._gone.add(gone.user, gone.job)
         if len(self.gone) > GONE_MAX:
             self.forget(self._gone.oldest_of_largest())
@@ -136,11 +141,12 @@ class FinishedJobs:
         """Forget that this job is gone, if it is."""
         if gone := self.gone.pop(job, None):
             self._gone.remove(gone.user, job)
+            del self._orders[job]
             self._pool.replace(JOB_SUBJECT + job, None)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
         assert len(self.kept) == self._fetched.count + self._unfetched.count
-        assert len(self.gone) == self._gone.count
+        assert len(self.gone) == self._gone.count == len(self._orders) - len(self.kept)
         assert self.kept.keys().isdisjoint(self._pool.jobs)
         assert self.gone.keys().isdisjoint(self._pool.jobs)

@@ -16,7 +16,7 @@ from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status, target_of
-from nonsuch.networks.pool.records import JobClosed
+from nonsuch.networks.pool.records import JobClosed, JobGone
 from nonsuch.networks.pool.server.audit_queue import AuditQueue
 from nonsuch.networks.pool.server.connected_miners import ConnectedMiners
 from nonsuch.networks.pool.server.fair_share import FairShare
@@ -120,7 +120,7 @@ def stored_answers(kept: Mapping[str, JobClosed]) -> Iterator[facts.AnswerStored
 
 
 def finished_statistics(closed: JobClosed) -> JobStatistics:
-    """The entry in the pool's statistics for an answer that waits for the user that asks."""
+    """The entry in the pool's statistics for an answer of the user that asks."""
     opened, status = closed.opened, closed.status
     puzzle = _puzzle_of(closed) or Puzzle(opened.puzzle.prefix)
     target = opened.target and target_of(opened.target, int.from_bytes(opened.puzzle.origin))
@@ -130,11 +130,6 @@ def finished_statistics(closed: JobClosed) -> JobStatistics:
         last=opened.last,
         done=closed.hashes,
         total=opened.last + 1 - opened.first,
-        leases=0,
-        returned=0,
-        audits=0,
-        rate=0.0,
-        watchers=0,
         nonce=closed.nonce,
         seconds=closed.seconds,
         function=opened.puzzle.function or opened.puzzle.hash,
@@ -148,6 +143,11 @@ def finished_statistics(closed: JobClosed) -> JobStatistics:
         count=opened.count,
         found=status.found,
     )
+
+
+def gone_statistics(gone: JobGone) -> JobStatistics:
+    """The same for a job of which the pool has only the id."""
+    return JobStatistics(job=gone.job, mine=True, gone="expired" if gone.expired else "cancelled")
 
 
 def best_so_far(job: Job) -> facts.BestImproved:

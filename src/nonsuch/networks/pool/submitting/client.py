@@ -103,6 +103,9 @@ class Client:
     `token` is the pool's token or key. `tls` is True for a certificate that the system trusts, or a
     context that trusts another one.
 
+    `user` is a secret text, as random as a token. All clients with this text own the same jobs, on
+    any machine. The default is the variable NONSUCH_USER, or else a text in your state folder.
+
     The client waits `timeout` seconds for a pool that is down, at first and during a restart; None
     is no limit. Then its calls and its open jobs raise `PoolUnavailable`.
 
@@ -125,12 +128,13 @@ class Client:
         *,
         token: str = "",
         tls: bool | ssl.SSLContext = False,
+        user: str = "",
         timeout: float | None = FIRST_CONTACT_SECONDS,
     ) -> None:
         seconds = timeout_seconds(timeout)
         patience = Patience(seconds, seconds, QUIET_SECONDS)
         self._access = str(address), token  # For `LocalPeers`.
-        self._new_session = partial(ClientSession, address, token, tls, patience)
+        self._new_session = partial(ClientSession, address, token, tls, patience, user)
         self._connections = {os.getpid(): _Connection(self, self._new_session())}
         self._address = str(self._session.pool)
         try:
@@ -191,7 +195,8 @@ class Client:
 
         Of your own jobs, those with the highest `priority` run. With `detach=True`, the call waits
         until the pool has the job on disk, and the job goes on when the client closes. A job with
-        an id of your own, `job`, is detached too, and the same call later gives the same job.
+        an id of your own, `job`, is detached too. The same call later gives the same job, also if
+        that has finished or was cancelled.
 
         Raises `LocalError` for an invalid argument. A refusal of the pool is the job's exception.
         """
@@ -241,6 +246,7 @@ class Client:
             raise
         for ticket in tickets:
             ticket.accepted = None
+        session.wait_for_ended(job for job in jobs if job._ticket.is_detached)
         return jobs
 
     def job(self, job: str) -> Job[Proof]:
@@ -250,14 +256,33 @@ class Client:
         `AnswerExpired` or `JobCancelled` if the pool does not have it.
         """
         watch = messages.Watch(validate_name(job, "a job's id", least=1), describe=True)
-        return cast("Job[Proof]", self._session.wait_for(self._session.request(watch)))
+        session = self._session
+        found = cast("Job[object]", session.wait_for(session.request(watch)))
+        session.wait_for_ended([found])
+        return cast("Job[Proof]", found)
 
     # The pool.
 
     def jobs(self) -> list[JobStatistics]:
         """The open jobs of all users, and your finished ones whose answer you have not fetched."""
-        pages = report_pages(self._fetch_report, messages.Ask(answers=True), self._session.pool)
-        return [job for page in map(self._keep_listed_jobs, pages) for job in page.jobs_described]
+        return self._fetch_jobs(messages.Ask(answers=True))
+
+    def own_jobs(self) -> list[JobStatistics]:
+        """Your jobs that the pool knows: open, finished, cancelled, and with an expired answer.
+
+        >>> with nonsuch.LocalPool(1) as pool:
+        ...     was_cancelled = pool.submit("hello", zeros=15, job="order-7").cancel()
+        ...     [(row.job, row.state) for row in pool.own_jobs()]
+        [('order-7', 'cancelled')]
+        """
+        return self._fetch_jobs(messages.Ask(own=True))
+
+    def _fetch_jobs(self, ask: messages.Ask) -> list[JobStatistics]:
+        """If the pool restarts between two pages, it lists the first jobs again."""
+        pages = map(
+            self._keep_listed_jobs, report_pages(self._fetch_report, ask, self._session.pool)
+        )
+        return [*{job.job: job for page in pages for job in page.jobs_described}.values()]
 
     def statistics(self) -> PoolStatistics:
         """The state of the pool and its miners, as `nonsuch status` shows it."""

@@ -18,13 +18,13 @@ import threading
 import weakref
 from collections import deque
 from collections.abc import Callable, Iterable, MutableMapping, Sequence
-from concurrent.futures import Future, InvalidStateError
+from concurrent.futures import Future, InvalidStateError, wait
 from dataclasses import replace
 from functools import partial
 from time import monotonic
 from typing import NamedTuple, cast
 
-from nonsuch.errors import JobCancelled, LocalError, NoProof, PoolUnavailable
+from nonsuch.errors import JobCancelled, LocalError, NoProof, PoolRefused, PoolUnavailable
 from nonsuch.live.driver import Node
 from nonsuch.live.log_handlers import is_handling_warning, is_in_handler, log_warning
 from nonsuch.live.tcp import STOPPING, Address
@@ -38,7 +38,6 @@ from nonsuch.networks.pool.submitting.verification import proofs_of, verify_answ
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.protocols import service_detection
-from nonsuch.search.progress import Progress
 from nonsuch.support.system.interruptible_waits import result_of
 from nonsuch.support.text.addresses import HostPort, address_text, parse_host_port
 from nonsuch.support.text.invitations import (
@@ -62,6 +61,10 @@ OWN_SEARCH_PART = 0.05
 OWN_SEARCH_SECONDS_FREE = 0.25
 """The part of its time, and the time at first, that a client spends on searching short jobs again.
 If it searched all of them, a pool would be no faster than the client alone."""
+
+ENDED_SECONDS_MAX = 5.0
+"""How long a call waits until the answer that came with its job is checked. That takes a moment,
+but a callback may hold the thread for answers, and wait for the caller."""
 
 UNUSED_POLL_SECONDS = 0.25
 """How often a session without a client looks whether the program still has one of its jobs."""
@@ -93,12 +96,14 @@ class ClientSession:
     stays open without a client.
     """
 
-    def __init__(self, address: str, token: object, tls: object, patience: Patience) -> None:
+    def __init__(
+        self, address: str, token: object, tls: object, patience: Patience, user: object = ""
+    ) -> None:
         address = address_text(address, "the pool's address")
         self._dial, token = _address_and_token(address, validate_name(token, "a token"), tls)
         self.pool = HostPort(self._dial.host, self._dial.port)
         self._shown = shown_address(address) if self._dial.fingerprint else self.pool
-        hello = user_hello(token, takes_clear=True)
+        hello = user_hello(token, validate_name(user, "user"), takes_clear=True)
         core = self._core = JobTracker(
             hello, random.Random(), contact_seconds=patience.contact, outage_seconds=patience.outage
         )
@@ -142,7 +147,7 @@ class ClientSession:
                 ticket.accepted = Future() if ticket.is_detached else None
                 self._queue_request(ticket.submit, ticket.accepted)
             elif not (ticket.adopt(stored.question) and stored.count == ticket.count):
-                raise LocalError(f"another job already has the id {job._id!r}: choose a new one")
+                raise PoolRefused(f"another job already has the id {job._id!r}: choose a new one")
             ticket.accepted = stored.accepted
             jobs.append(job)
         return jobs
@@ -184,6 +189,11 @@ class ClientSession:
         if self._why_refused:
             why = f"{self._why_refused}, for {seconds:g} s; try again later, or with fewer jobs"
         raise error_of(self.pool, why, "later")
+
+    def wait_for_ended(self, jobs: Iterable[Job[object]]) -> None:
+        """If the pool has ended a job, let its `state` show that. A callback cannot wait for it."""
+        if threading.current_thread() is not self._answers.thread:
+            wait([job for job in jobs if job._ticket.has_ended], ENDED_SECONDS_MAX)
 
     def keep_jobs(self, names: Iterable[str]) -> None:
         """The program has read these ids, of which some may be ours."""
@@ -264,6 +274,7 @@ class ClientSession:
             if ticket.submit.again or ticket.submit.job in self._core.waiting
         ]
         if replies:
+            self._deliver_requests()  # Now, or a job that waits could reach the pool before them.
             await self._wait_while_pool_replies(replies[-1])
 
     async def _wait_while_pool_replies(self, reply: Future[object]) -> None:
@@ -386,6 +397,7 @@ class ClientSession:
     def _on_answer(self, answer: messages.Answer) -> None:
         self._warned.discard("waits")  # A short job has no status that shows its miners.
         if (job := self._jobs.pop(answer.job, None)) is not None:
+            job._ticket.has_ended = True
             self._mark_accepted(job)
             self._complete(job, partial(self._result_or_error, job._ticket, answer))
         self._resolve_requests(answer.job, _CHANGES, result=False)
@@ -403,6 +415,9 @@ class ClientSession:
         if ended.cause in ("cancelled", "done", "expired"):
             self._resolve_requests(ended.job, messages.Withdraw, ended.cause == "cancelled")
             self._resolve_requests(ended.job, messages.Schedule, result=False)
+        if job and ended.cause == "cancelled" and not job._ticket.submit.again:
+            job._ticket.has_ended = True  # A call with the caller's own id returns this job.
+            self._resolve_requests(ended.job, messages.Submit, None)
         self._end_job(ended.job, error)
 
     def _end_job(self, name: str, error: LocalError) -> None:
@@ -468,7 +483,7 @@ class ClientSession:
         except BaseException as error:  # noqa: BLE001  # The job raises it.
             return error
         nonces, best = ticket.question.nonces, proofs[0] if proofs else None
-        ticket.final = Progress(answer.hashes, nonces.stop - nonces.start, answer.seconds, best)
+        ticket.final = ticket.progress_at(answer.hashes, answer.seconds, best)
         if ticket.count is not None:
             return proofs
         return best or NoProof(
