@@ -33,6 +33,7 @@ SAMPLES = {
     "kills.py": Sample("A simulated pool's time to an answer while its miners crash", True),
     "form.py": Sample("A form that asks for a proof, and what the proof costs", True),
     "pool_client.py": Sample("A program that submits a job to a pool", True),
+    "web_service.py": Sample("A web service that keeps its jobs in a pool", True),
     "double_spend.py": Sample("A double spend at real peers", True),
     "own_node.py": Sample("A server and a client of your own", True),
     "own_scenario.py": Sample("A simulation of your own", True),
