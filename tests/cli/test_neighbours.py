@@ -1,4 +1,4 @@
-"""A peer's configuration file, as people save it."""
+"""Files and lists of other nodes, as people save and type them."""
 
 from __future__ import annotations
 
@@ -6,10 +6,17 @@ from pathlib import Path
 
 import pytest
 
+from nonsuch.cli import neighbours
+from nonsuch.cli.neighbours import read_addresses
 from nonsuch.errors import LocalError
-from nonsuch.networks.peer.cli.neighbours import read_neighbours
+from nonsuch.faces.com402 import Miner
 
 PLAIN = "2\nB 6001\nC 192.0.2.7:6002\n"
+HOSTS = "lab:6001\n192.0.2.7:6002\n[fd00::7]:6003\n127.0.0.1:6004\n"
+
+
+def read_neighbours(path):
+    return neighbours.read_neighbours(path, 6000)
 
 
 @pytest.mark.parametrize(
@@ -42,11 +49,17 @@ def test_a_line_may_be_a_plain_address(tmp_path):
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("", "is empty: write the number of neighbours"),
-        ("\nB 6001", "line 2 must be the number of neighbours, not 'B 6001'"),
+        ("", "has no address: write one HOST:PORT in each line"),
+        ("# lab:6001", "has no address"),
+        ("\nlab:6001 lab:6002", "line 2 must be HOST:PORT, 'ID PORT' or"),
+        ("lab:6001 6002", "line 1 must be HOST:PORT"),
+        ("192.0.2.7 192.0.2.8", "line 1 must be HOST:PORT"),
+        ("lab home", "line 1 must be HOST:PORT"),
+        ("lab:6001\nlab:70000", "line 2: the address of a neighbour is HOST:PORT"),
+        ("lab,6001", "line 1 must be HOST:PORT"),
         ("2\nB 6001", "line 1: the number of neighbours is 2, but the file names 1"),
-        ("65", "line 1: a peer has at most 64 neighbours, not 65"),
-        ("1\n\nB", "line 3 must be 'ID PORT' or 'ID HOST:PORT', not 'B'"),
+        ("65", "line 1: the number of neighbours is 65, but the file names 0"),
+        ("1\n\nB", "line 3 must be HOST:PORT, 'ID PORT' or 'ID HOST:PORT', not 'B'"),
         ("1\n192.0.2.7 6001", "line 2: '192.0.2.7 6001' means the peer with this ID on this"),
         ("1\nfd00::7 6001", "for another machine, write 'ID [fd00::7]:6001'"),
         ("1\n[fd00::7] 6001", "for another machine, write 'ID [fd00::7]:6001'"),
@@ -124,3 +137,53 @@ def test_a_file_whose_name_is_like_an_address_stays_a_file(tmp_path, monkeypatch
         assert read_neighbours(Path(name)) == []
     with pytest.raises(LocalError, match=r"cannot read B@home\.txt"):
         read_neighbours(Path("B@home.txt"))
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        HOSTS.encode(),
+        HOSTS.encode("utf-16"),
+        f"# the lab\n\n{HOSTS}".replace("\n", "\r\n").encode("utf-8-sig"),
+        f"# the lab\n4 # nodes\n{HOSTS}".encode(),
+        HOSTS.replace("\n", "\t# Ann, Ben\n").encode(),
+        HOSTS.replace("\n", "#Ann\n").encode(),
+        HOSTS.replace("\n", ",\n").encode(),
+        HOSTS.replace("\n", ", ").encode(),
+        ("4\n" + HOSTS.replace("\n", ", ")).encode(),
+        HOSTS.replace("127.0.0.1:", "").encode(),
+    ],
+)
+def test_all_commands_read_the_same_plain_list(content, tmp_path):
+    (file := tmp_path / "hosts").write_bytes(content)
+    assert [str(node.address) for node in read_neighbours(file)] == HOSTS.split()
+    assert [str(address) for address in read_addresses([str(file)], "NODE", 1)] == HOSTS.split()
+
+
+def test_without_a_count_a_name_before_a_port_may_be_a_host(tmp_path, capsys):
+    (file := tmp_path / "hosts").write_text("node#1 6001\nC lab:6002\n")
+    assert read_neighbours(file) == [("node#1", ("127.0.0.1", 6001)), ("C", ("lab", 6002))]
+    assert capsys.readouterr().err.count("for another machine") == 1
+
+
+def test_a_file_is_not_a_host_but_a_folder_or_an_address_is(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("hosts").write_text("5001\nlab\nlab:5000\n")
+    Path("5002").write_text("a log")
+    Path("miner").mkdir()
+    found = [str(address) for address in read_addresses(["hosts", "5002", "miner"], "NODE", 5000)]
+    assert found == ["127.0.0.1:5001", "lab:5000", "127.0.0.1:5002", "miner:5000"]
+
+
+@pytest.mark.parametrize("name", ["peers.txt", "PEERS.CSV", "lab/peers"])
+def test_a_missing_file_is_not_a_host(name, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(LocalError, match="cannot read"):
+        Miner("127.0.0.1", miners=name)
+
+
+@pytest.mark.parametrize("command", ["gossip 127.0.0.1", "race send text", "peer A 0"])
+def test_each_command_with_a_list_reads_a_file(command, run, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("hosts").write_text("# the lab\n127.0.0.1:70000\n")
+    assert "hosts, line 2: the address" in run(*command.split(), "hosts").errors

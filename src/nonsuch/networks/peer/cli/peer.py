@@ -20,6 +20,7 @@ from nonsuch.cli.input_lines import read_texts
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.join_instructions import WITHOUT_TOKEN, JoinMethod, joinable
 from nonsuch.cli.logs import Logger, add_nonce_text
+from nonsuch.cli.neighbours import read_neighbours
 from nonsuch.cli.node_dashboard import ChainView, Page, at_start
 from nonsuch.cli.node_options import ListenerSearchOptions, ListenOptions, TokenDashboardOptions
 from nonsuch.cli.options import argument, option
@@ -34,7 +35,6 @@ from nonsuch.networks.peer import messages, records
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, BlockForm, Header
 from nonsuch.networks.peer.blockchain.chain_parameters import Retarget
 from nonsuch.networks.peer.cli import requests
-from nonsuch.networks.peer.cli.neighbours import read_neighbours
 from nonsuch.networks.peer.cli.wallet import read_key
 from nonsuch.networks.peer.clients.client import Answer, PeerClient, Request
 from nonsuch.networks.peer.coins.keys import address_of
@@ -137,8 +137,8 @@ def peer(
     """The peer accepts requests from its own prompt and from `nonsuch ask`.
 
     It shares transactions and blocks with its neighbours, and mines a block when its mempool has
-    five transactions. Without CONFIG, it waits for other peers to call it. In a file, the first
-    line is the number of neighbours; each further line is 'ID PORT' or 'ID HOST:PORT'. With
+    five transactions. Without CONFIG, it waits for other peers to call it. In a file, each line
+    is HOST:PORT, 'ID PORT' or 'ID HOST:PORT'; the first may be their number. With
     --discover, it also connects to peers that its neighbours know, about eight in all. Ctrl-C or
     the request cc stops the peer.
 
@@ -165,7 +165,7 @@ def peer(
     elif coins:
         searching.prefer_one_thread()
     miner = "" if pay_to is None else address_of(read_key(pay_to))
-    neighbours = [] if config is None else read_neighbours(config)
+    neighbours = [] if config is None else read_neighbours(config, PEER_PORT)
     settings = PeerSettings(
         name=name[: serving.NAME_CHARACTERS_MAX],
         neighbours=tuple(str(node.address) for node in neighbours),

@@ -8,8 +8,8 @@ from typing import Annotated
 
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_BAD_INPUT, EXIT_NO, EXIT_SIGNAL
-from nonsuch.cli.access import parse_address
 from nonsuch.cli.input_lines import read_texts
+from nonsuch.cli.neighbours import read_addresses
 from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.errors import check_text
@@ -22,9 +22,7 @@ from nonsuch.support.text.addresses import HostPort
 
 def send(
     text: Annotated[str, argument("TEXT", "Transaction, or - for one in each typed line")],
-    nodes: Annotated[
-        list[str] | None, argument("NODE…", "Addresses of the nodes: [HOST:]PORT")
-    ] = None,
+    nodes: Annotated[list[str] | None, argument("NODE…", "Nodes: [HOST:]PORT or a file")] = None,
 ) -> int:
     """All nodes get the text at the same time, and the command prints their answers.
 
@@ -37,7 +35,7 @@ def send(
     check_text(text, "TEXT")
     typed = nodes or [str(RACE_PORT + number) for number in range(RACE_NODES)]
     # A node that got the text twice would begin a second race.
-    addresses = list(dict.fromkeys(parse_address(node, "NODE", RACE_PORT) for node in typed))
+    addresses = read_addresses(typed, "NODE", RACE_PORT)
     codes = {0}
 
     def refuse(reason: str) -> None:
