@@ -101,6 +101,7 @@ import ast
 import contextlib
 import functools
 import hashlib
+import importlib
 import itertools
 import json
 import os
@@ -838,11 +839,27 @@ def serve_example(_arguments: list[str]) -> int:
         typed = os.path.relpath(__file__)
     except ValueError:  # On Windows, the current folder is on another drive.
         typed = __file__
+    if is_used_with_another_python(USER):
+        program = Path(getattr(sys.modules["__main__"], "__file__", "")).resolve()
+        if not (program.is_file() and program.is_relative_to(ROOT / "examples")):
+            raise SetupError(f".venv is in use with another Python: start {USER.python} instead")
+        sys.exit(become([str(USER.python), str(program), *sys.argv[1:]]))
     python = enter(USER)
     os.environ["NONSUCH_PROGRAM"] = shlex.join([sys.orig_argv[0], typed, "run"])
     sys.path[1:1] = [str(ROOT / "src"), str(USER.packages)]
     sys.executable, sys.prefix = python, str(USER.folder)
+    # In the folder above, `import nonsuch.examples` has taken the checkout for the package.
+    if "nonsuch" in sys.modules and not getattr(sys.modules["nonsuch"], "__file__", None):
+        importlib.reload(sys.modules["nonsuch"])
     return 0
+
+
+def is_used_with_another_python(environment: Environment) -> bool:
+    """True if `enter` would make the environment again while a parent process runs in it."""
+    is_child = str(ROOT / "src") in os.environ.get("PYTHONPATH", "").split(os.pathsep)
+    if not is_child or not environment.python.exists() or sys.executable == str(environment.python):
+        return False
+    return read_stamp(environment).get("Python") not in (None, wanted_stamp(environment)["Python"])
 
 
 def needs_regtest(arguments: list[str]) -> bool:

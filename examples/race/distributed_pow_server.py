@@ -6,10 +6,12 @@ The program runs `nonsuch race` and takes its options too.
 
 import runpy
 import sys
+from importlib.metadata import distributions
 from importlib.util import find_spec
 from pathlib import Path
 
-if not find_spec("nonsuch"):  # In a checkout, dev.py installs it.
+# In a checkout, dev.py installs Nonsuch. A folder of that name, or src/ alone, is not enough.
+if not (getattr(find_spec("nonsuch"), "origin", None) and any(distributions(name="nonsuch"))):
     checkout = Path(__file__).resolve().parent / "../.."
     if not (checkout / "src/nonsuch").exists():
         sys.exit("Nonsuch is missing: in your environment, run `pip install .` in its checkout.")

@@ -220,9 +220,11 @@ sys.exit(nonsuch.main())
 """
 
 
-def without_packages(checkout: Checkout, path: Path, *arguments: str) -> tuple[int, str, str]:
-    command = [sys.executable, "-S", path, *arguments]
-    options = {"cwd": checkout.folder / "build", "env": checkout.variables, "encoding": "utf-8"}
+def without_packages(
+    checkout: Checkout, *arguments: str | Path, folder: Path | None = None, **variables: str
+) -> tuple[int, str, str]:
+    command, folder = [sys.executable, "-S", *arguments], folder or checkout.folder / "build"
+    options = {"cwd": folder, "env": checkout.variables | variables, "encoding": "utf-8"}
     done = subprocess.run(command, capture_output=True, check=False, **options)
     return done.returncode, done.stdout, done.stderr
 
@@ -244,6 +246,41 @@ def test_a_file_of_a_task_uses_the_environment_of_its_checkout(checkout: Checkou
     assert (code, errors, child, arguments) == (7, "", "nonsuch child", "nonsuch a b c")
     assert hints == f"{[shlex.quote(str(Path('../dev.py'))), 'run']} build"
     assert Path(python) == checkout.folder / PYTHON
+
+
+@pytest.mark.parametrize("path", TASK_FILES, ids=lambda path: path.name)
+def test_such_a_file_uses_it_also_if_dev_py_has_started_it(checkout: Checkout, path) -> None:
+    """It inherits the path of the source, but not that of the packages."""
+    program, source = beginning_of(path, checkout), str(checkout.folder / "src")
+    code, output, errors = without_packages(checkout, program, PYTHONPATH=source)
+    assert (code, errors) == (7, "")
+    assert Path(output.splitlines()[2]) == checkout.folder / PYTHON
+
+
+@pytest.mark.parametrize("path", TASK_FILES, ids=lambda path: path.name)
+@pytest.mark.parametrize("first", ["pass", "import nonsuch"])
+def test_a_folder_named_nonsuch_is_not_the_package(checkout: Checkout, path, first, tmp_path):
+    (tmp_path / "nonsuch").mkdir()
+    script = f"import runpy, sys; {first}; runpy.run_path(sys.argv.pop())"
+    program = beginning_of(path, checkout)
+    code, output, errors = without_packages(checkout, "-c", script, program, folder=tmp_path)
+    assert (code, errors, output.splitlines()[-1]) == (7, "", "nonsuch")
+
+
+def test_a_child_with_another_python_does_not_make_the_environment_again(checkout: Checkout):
+    program, before = beginning_of(TASK_FILES[0], checkout), checkout.stamp.read_bytes()
+    other = json.dumps(json.loads(before) | {"Python": "3.13.0 in /elsewhere"}).encode()
+    inherited = {"PYTHONPATH": str(checkout.folder / "src"), "NONSUCH_PROGRAM": "parent"}
+    script = "import runpy, sys; runpy.run_path(sys.argv.pop())"
+    with contextlib.ExitStack() as restoring:
+        restoring.callback(checkout.stamp.write_bytes, before)
+        checkout.stamp.write_bytes(other)
+        code, output, errors = without_packages(checkout, program, "a", **inherited)
+        assert (code, errors, output.splitlines()[-1]) == (7, "", "nonsuch a")
+        # A user's script cannot start again: its first lines would run twice.
+        code, _, errors = without_packages(checkout, "-c", script, program, **inherited)
+        assert (code, ".venv is in use with another Python" in errors) == (2, True)
+        assert checkout.stamp.read_bytes() == other
 
 
 @pytest.mark.parametrize("path", TASK_FILES, ids=lambda path: path.name)

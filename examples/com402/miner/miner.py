@@ -9,10 +9,12 @@ In the folder above this one, `from miner.miner import Miner` gives the class. T
 
 import runpy
 import sys
+from importlib.metadata import distributions
 from importlib.util import find_spec
 from pathlib import Path
 
-if not find_spec("nonsuch"):  # In a checkout, dev.py installs it.
+# In a checkout, dev.py installs Nonsuch. A folder of that name, or src/ alone, is not enough.
+if not (getattr(find_spec("nonsuch"), "origin", None) and any(distributions(name="nonsuch"))):
     checkout = Path(__file__).resolve().parent / "../../.."
     if not (checkout / "src/nonsuch").exists():
         sys.exit("Nonsuch is missing: in your environment, run `pip install .` in its checkout.")
@@ -27,7 +29,7 @@ USAGE = """\
 Usage: python3 miner/miner.py ADDRESS PEERS [genesis]
 
   ADDRESS   address of this miner, HOST or HOST:PORT; without a port it is 5000
-  PEERS     addresses of the other miners, separated by commas
+  PEERS     addresses of the other miners, separated by commas, or a file of them
   genesis   this word, for the one miner that makes the first block
 
 python3 miner/miner.py --help lists more options."""
