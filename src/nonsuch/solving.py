@@ -14,7 +14,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol, Unpack, overload
 
 from nonsuch.errors import LocalError, NoProof, options_to_arguments, shown
-from nonsuch.search.arguments import OptionsBesideUpto, QuestionOptions, question_from
+from nonsuch.search import message_input
+from nonsuch.search.arguments import ARGUMENTS, OptionsBesideUpto, QuestionOptions, question_from
 from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.search.proof_series import Series
@@ -28,6 +29,7 @@ from nonsuch.search.solver import (
 )
 from nonsuch.support.basics.plain_numbers import whole_number
 from nonsuch.support.system import forks  # noqa: F401  # A fork must wait for the imports of a first call.
+from nonsuch.support.text.encodings import decode_text, read_bytes
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle, as_bytes
 from nonsuch.work.questions import Question
@@ -297,24 +299,26 @@ def _read_message(
     is_binary: bool,
 ) -> tuple[Input, bytes | str | None]:
     """The subject and the template. As for the command, the template "-" is the file's text."""
+    text, what = (subject, "message") if template is None else (template, "template")
+    if file is None and isinstance(text, str):
+        option = "file=PATH" if template is None else 'template="-" and file=PATH'
+        message_input.warn_if_file_name(text, what, option, ARGUMENTS.warn)
     if file is None and not is_hex:
         return subject, template
-    from nonsuch.search.message_input import MESSAGE_BYTES_MAX, hex_message, text_message
-    from nonsuch.support.text.encodings import decode_text, read_bytes
-
     if is_hex and (is_binary or template is not None):
         raise LocalError(f"use hex or {'binary' if is_binary else 'template'}, not both")
     if file is None:
         digits = as_bytes(subject, "a message in hex").decode(errors="replace")
-        return hex_message(digits, "the message"), None
+        return message_input.hex_message(digits, "the message"), None
     if subject is not None or template not in (None, "-"):
         raise LocalError('pass a message or file=, not both; template="-" reads a template there')
     path = _validate_path(file, "file")
-    content, source = read_bytes(path, MESSAGE_BYTES_MAX), str(path)
+    content, source = read_bytes(path, message_input.MESSAGE_BYTES_MAX), str(path)
     if is_hex:
-        content = hex_message(decode_text(content, source), source)
+        content = message_input.hex_message(decode_text(content, source), source)
     elif not is_binary:
-        content = text_message(content, source, "binary=True")
+        content = message_input.text_message(content, source, "binary=True")
+    message_input.refuse_empty(content, source)
     return (content, None) if template is None else (None, content)
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 import os
 from collections.abc import Sequence
 from contextlib import nullcontext
@@ -10,10 +12,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+import nonsuch
 from nonsuch import LocalError
 from nonsuch.cli import inputs, main, parameter_types
 from nonsuch.cli.inputs import read_message
+from nonsuch.support.basics import once_log
 from tests.helpers.controls import WINDOWS
+from tests.helpers.ports import free_port
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run
@@ -262,6 +267,73 @@ def test_a_message_is_the_same_however_its_file_was_saved(
     assert read_message(None, file, hexadecimal=False, binary=True) == file.read_bytes()
     file.write_bytes(f"c3 9f{ending}".encode(encoding))
     assert read_message(None, file, hexadecimal=True, binary=False) == "ß".encode()
+
+
+def command_with_target(name):
+    more = {"submit": [f"127.0.0.1:{free_port()}"], "verify": ["--nonce", "1"]}
+    return name, *more.get(name, []), "--zeros", "1"
+
+
+COMMANDS = pytest.mark.parametrize("name", ["solve", "submit", "verify"])
+GIT_OBJECT = b"blob 20\0a line and {nonce}\n"
+
+
+@COMMANDS
+@pytest.mark.parametrize("more", [(), ("--template", "-")])
+@pytest.mark.parametrize("content", [GIT_OBJECT, GIT_OBJECT.decode().encode("utf-16")])
+def test_input_with_a_zero_byte_is_not_text(run, tmp_path, name, more, content):
+    (file := tmp_path / "object").write_bytes(content)
+    ask, why = (*command_with_target(name), *more), "zero byte, so it is not text: use --binary"
+    check_refusal(*run(*ask, stdin=content), why=why)
+    check_refusal(*run(*ask, "--file", str(file)), why=why)
+
+
+def test_a_git_object_keeps_its_line_end_with_the_option_that_the_error_names(run, tmp_path):
+    ask = "solve", "--template", "-", "--hash", "sha1", "--zeros", "1", "--binary", "--json"
+    report = json.loads(run(*ask, stdin=GIT_OBJECT).output)
+    finished = GIT_OBJECT.replace(b"{nonce}", b"%d" % report["nonce"])
+    assert report["hash"] == hashlib.sha1(finished).hexdigest()
+    (file := tmp_path / "object").write_bytes(GIT_OBJECT)
+    options = {"template": "-", "file": file, "hash": "sha1", "zeros": 1}
+    with pytest.raises(LocalError, match="use binary=True"):
+        nonsuch.solve(**options)
+    assert nonsuch.solve(**options, binary=True).hexdigest == report["hash"]
+
+
+@COMMANDS
+@pytest.mark.parametrize(
+    ("content", "form"),
+    [(b"", ""), (b"", "binary"), (b" \n", "hex"), (b"\r\n", ""), (b"\xff\xfe", "")],
+)
+def test_a_file_without_a_message_is_refused(run, tmp_path, name, content, form):
+    (file := tmp_path / "challenge").write_bytes(content)
+    flags = [f"--{form}"] * bool(form)
+    check_refusal(*run(*command_with_target(name), "-f", str(file), *flags), why="is empty")
+    with pytest.raises(LocalError, match="is empty"):
+        nonsuch.solve(file=file, zeros=1, hex=form == "hex", binary=form == "binary")
+
+
+def test_an_empty_message_must_be_asked_for(run):
+    check_refusal(*run("solve", "--zeros", "2", stdin=b"\n"), why="standard input is empty")
+    for message in ("", "-"):
+        assert run("solve", message, "--zeros", "2").facts["nonce"] == "286"
+
+
+def test_the_name_of_a_file_is_hashed_with_a_warning(run, tmp_path, monkeypatch, caplog):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(once_log, "logged", {})
+    Path("folder").mkdir()
+    Path("input.txt").write_text("a{nonce}")
+    answer = run("verify", "input.txt", "--nonce", "1")
+    assert answer.facts["hash"] == hashlib.sha256(b"input.txt1").hexdigest()
+    assert "'input.txt' is the name of a file: to hash its content, use --file" in answer.errors
+    assert "use --file" in run("solve", "./input.txt", *UPTO).errors
+    assert "use --file" in run("submit", "7270", "input.txt", "--hex", *UPTO).errors
+    assert "use --template - --file PATH" in run("solve", "--template", "input.txt", *UPTO).errors
+    for words in (["folder"], ["x" * 5000], ["--template", "-", "--file", "input.txt"]):
+        assert run("solve", *words, *UPTO).errors == ""
+    assert nonsuch.solve("input.txt", upto=0).digest == hashlib.sha256(b"input.txt0").digest()
+    assert "use file=PATH" in caplog.text
 
 
 def test_an_argument_is_utf_8_whatever_the_locale_takes_it_for(monkeypatch):

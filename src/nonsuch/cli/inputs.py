@@ -9,7 +9,7 @@ from typing import BinaryIO
 from nonsuch import LocalError, Target
 from nonsuch.cli.terminal import warn
 from nonsuch.errors import as_local_error, shown
-from nonsuch.search.message_input import MESSAGE_BYTES_MAX, hex_message, text_message
+from nonsuch.search.message_input import MESSAGE_BYTES_MAX, hex_message, refuse_empty, text_message
 from nonsuch.search.target_options import Wording, parse_target
 from nonsuch.support.text.encodings import decode_text
 from nonsuch.support.text.program_name import option_of
@@ -61,9 +61,9 @@ def read_message(
 
     An argument must be UTF-8. Text from a file or from standard input is converted to UTF-8, and
     its last line ending is removed, so that the way in which it was saved does not matter.
-    `hexadecimal` decodes hex digits, `binary` keeps the bytes as they are. Empty standard input is
-    an error, unless '-' asked for it: most likely the message was forgotten. If it may be a
-    `mail`, a mail keeps its bytes too: each of its parts has an encoding of its own.
+    `hexadecimal` decodes hex digits, `binary` keeps the bytes as they are. An empty file is an
+    error, and so is empty standard input, unless '-' asked for it. If it may be a `mail`, a mail
+    keeps its bytes too: each of its parts has an encoding of its own.
     """
     if hexadecimal and binary:
         raise LocalError("use --hex or --binary, not both")
@@ -74,11 +74,13 @@ def read_message(
     content, source = _read_file_or_stdin(file)
     if not content and message is None and file is None:
         raise MessageMissing(_NO_MESSAGE + '; use "" for an empty one')
-    if binary or (mail and not hexadecimal and is_mail(content)):
-        return content
     if hexadecimal:
-        return hex_message(decode_text(content, source), source)
-    return text_message(content, source, "--binary")
+        content = hex_message(decode_text(content, source), source)
+    elif not (binary or (mail and is_mail(content))):
+        content = text_message(content, source, "--binary")
+    if message is None:
+        refuse_empty(content, source)
+    return content
 
 
 def _read_file_or_stdin(file: Path | None) -> tuple[bytes, str]:

@@ -15,6 +15,7 @@ from nonsuch.cli import options
 from nonsuch.cli.inputs import FLAGS, parse_nonce, read_message
 from nonsuch.cli.options import COUNT_MAX, Group, argument, flag, option
 from nonsuch.cli.terminal import printable, printable_json, warn
+from nonsuch.search.message_input import warn_if_file_name
 from nonsuch.search.target_options import TargetOptions as TargetOptions
 from nonsuch.search.target_options import hex_digits
 from nonsuch.support.text.formatting import format_characters
@@ -23,6 +24,8 @@ from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import preset_named
 from nonsuch.work.questions import TEMPLATE, Question, Subject
 from nonsuch.work.templates import characters_of
+
+_TEMPLATE_FILE = "--template - --file PATH"
 
 
 @dataclass
@@ -69,6 +72,9 @@ class PuzzleOptions(Group):
 
     def text(self, message: str | None, *, mail: bool = False) -> bytes:
         """The bytes of a message, or without one those of --file or of standard input."""
+        what = ("message", "--file") if self.template is None else ("template", _TEMPLATE_FILE)
+        if message is not None and message != "-":
+            warn_if_file_name(message, *what, warn)
         return read_message(
             message, self.file, hexadecimal=self.hexadecimal, binary=self.binary, mail=mail
         )
@@ -83,7 +89,7 @@ class PuzzleOptions(Group):
         if message is not None or (self.file is not None and self.template != "-"):
             raise LocalError(
                 "give a message or --template, not both; a template has all the text, and"
-                " `--template - --file PATH` reads it from a file"
+                f" `{_TEMPLATE_FILE}` reads it from a file"
             )
         if self.preset != "plain" or self.hexadecimal:
             raise LocalError("--template takes plain text: remove --preset and --hex")

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import binascii
+import os
+import re
+from collections.abc import Callable
 
 from nonsuch.errors import LocalError
 from nonsuch.support.basics.hex_digits import joined_digits
@@ -10,6 +13,9 @@ from nonsuch.support.text.encodings import decode_text
 
 MESSAGE_BYTES_MAX = 64 * 2**20
 """A larger file is more likely the wrong file than a message."""
+
+NAME_CHARACTERS_MAX = 4096
+"""Linux has no longer path."""
 
 
 def text_message(content: bytes, source: str, binary: str) -> bytes:
@@ -21,7 +27,25 @@ def text_message(content: bytes, source: str, binary: str) -> bytes:
         text = decode_text(content, source)
     except LocalError as error:
         raise LocalError(f"{error}, or use {binary} to hash its bytes unchanged") from None
+    if "\0" in text:  # A git object, for example: without its last line end it has another id.
+        raise LocalError(
+            f"{source} has a zero byte, so it is not text: use {binary} to hash its bytes unchanged"
+        )
     return text.encode().removesuffix(b"\n").removesuffix(b"\r")
+
+
+def refuse_empty(message: bytes, source: str) -> None:
+    """Raise `LocalError` for an empty message: most likely, its writer has failed."""
+    if not message:
+        raise LocalError(f'{source} is empty: put the message there, or use "" for an empty one')
+
+
+def warn_if_file_name(text: str, what: str, option: str, warn: Callable[[str], None]) -> None:
+    """Warn if a message or a template is the name of a file, which `option` would read."""
+    # For a name such as \\host\share, Windows would connect to that host.
+    is_local = len(text) <= NAME_CHARACTERS_MAX and not re.match(r"[/\\][/\\?]", text)
+    if is_local and os.path.isfile(text):  # noqa: PTH113  # `pathlib` is slower.
+        warn(f"the {what} {text!r} is the name of a file: to hash its content, use {option}")
 
 
 def hex_message(text: str, source: str) -> bytes:
