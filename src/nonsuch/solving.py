@@ -174,7 +174,7 @@ def solve(
         preset=preset,
         hash=hash,
     )
-    question = question_from(subject, options, has_count=count is not None)
+    question = question_from(subject, options, count=None if count is None else wanted)
     is_alone = engine is None and device is None and pool is None and not (insecure or token or tls)
     is_watched = timeout is not None or halt is not None or progress is not None
     only_waits = is_alone and not is_watched and count is None and checkpoint is None

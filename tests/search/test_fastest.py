@@ -2,6 +2,7 @@
 
 import hashlib
 import itertools
+import json
 
 import pytest
 
@@ -108,6 +109,23 @@ def test_it_skips_no_nonces_that_the_search_may_need():
     assert start_of(few, zero_bits=26) == 0
     given = hashlib.md5(b"x" * 53 + b"123456").hexdigest()
     assert nonsuch.solve("x" * 53, equals=given, hash="md5", fastest=True).nonce == 123456
+
+
+def test_it_leaves_room_for_all_proofs_of_a_count():
+    few = Puzzle("x" * 59, Alphabet("abcd", 1, 12))
+    options = {"zero_bits": 16, "fastest": True}
+    assert question_from(few, options, count=2).nonces.start > 0
+    assert question_from(few, options, count=300).nonces.start == 0
+
+
+@pytest.mark.parametrize("zero_bits", [8, 16, 20, 26, 34])
+def test_the_nonce_of_a_nostr_event_stays_below_2_to_the_32(zero_bits):
+    options = {"preset": "nostr", "zero_bits": zero_bits, "fastest": True}
+    for length in range(64):
+        event = {"pubkey": "ab" * 32, "created_at": 1, "kind": 1, "tags": [["t", "x" * length]]}
+        nonces = question_from(json.dumps(event | {"content": "hi"}), options).nonces
+        assert nonces.stop == 2**32
+        assert nonces.start == 0 or len(nonces) >= 32 << zero_bits
 
 
 @pytest.mark.parametrize(

@@ -59,7 +59,7 @@ def returns(function, *arguments):
 
 
 def test_a_job_gets_its_answer_after_ctrl_c():
-    question = question_from("hello", {"upto": 9}, has_count=False)
+    question = question_from("hello", {"upto": 9})
     session = ClientSession("127.0.0.1:1", "", False, Patience(1, 1))
     for step in STEPS:
         job = Job(session, Ticket.of(question))

@@ -225,7 +225,7 @@ class TypedQuestion(NamedTuple):
         nonces = subject.puzzle.nonce.count
         first = None if self.start is None else parse_nonce(self.start, "--start", nonces)
         stop = None if self.upto is None else parse_nonce(self.upto, "--upto", nonces) + 1
-        question = self.wanted.ask(subject, first, stop, FLAGS, has_count=self.proofs is not None)
+        question = self.wanted.ask(subject, first, stop, FLAGS, count=self.proofs)
         return PuzzleTask(_validate_and_warn(question), self.wanted, self.proofs)
 
 

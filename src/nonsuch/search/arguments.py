@@ -64,12 +64,12 @@ class QuestionOptions(OptionsBesideUpto, total=False):
 
 
 def question_from(
-    subject: Puzzle | bytes | str | None, options: QuestionOptions, *, has_count: bool = False
+    subject: Puzzle | bytes | str | None, options: QuestionOptions, *, count: int | None = None
 ) -> Question:
     """The first proof of a target; with only `upto`, the lowest hash. A template needs no subject.
 
-    If the call `has_count`, it needs a target, also with `upto`. Raises `TypeError` for an unknown
-    option, and `LocalError` for an invalid value.
+    If the call has a `count` of proofs, it needs a target, also with `upto`. Raises `TypeError` for
+    an unknown option, and `LocalError` for an invalid value.
     """
     if not options.keys() <= QuestionOptions.__optional_keys__:
         unknown = min(options.keys() - QuestionOptions.__optional_keys__)
@@ -81,7 +81,7 @@ def question_from(
         None if start is None else _validate_nonce(start, "start"),
         None if upto is None else stop_after(upto),
         ARGUMENTS,
-        has_count=has_count,
+        count=count,
     )
     for text in question.warnings():
         _warn(text)

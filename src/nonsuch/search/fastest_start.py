@@ -23,14 +23,20 @@ REACH_FACTOR = 2
 """Six of seven searches end within this many times their expected work."""
 ROOM_FACTOR = 32
 """With this many times the expected work behind the start, one search in 10**14 has no proof."""
+ROOM_PER_PROOF = 3
+"""For each further proof, this many times the expected work keeps a failure as rare."""
+NOSTR_NONCE_COUNT = 2**32
+"""A client of Nostr that reads the nonce as 32 bits counts a larger one as no work."""
 
 
-def fastest_start(question: Question) -> int:
-    """The first nonce from which the search is unlikely to meet a slow length."""
-    _, puzzle, target, nonces = question
+def fastest_range(question: Question, count: int) -> range:
+    """The nonces for `count` proofs, from a start that is unlikely to lead to a slow length."""
+    subject, puzzle, target, nonces = question
+    if subject.preset.name == "nostr":
+        nonces = nonces[:NOSTR_NONCE_COUNT]
     digits, work = digits_of(puzzle.nonce), expected_work(puzzle, target)
     if digits is None or work is None or work < WORK_MIN:
-        return nonces.start
+        return nonces
     costs, start = {}, nonces.start
     for width, _ in enumerate(digits.stops, digits.width):
         with contextlib.suppress(KernelUnavailable):  # A library gains nothing from a length.
@@ -38,7 +44,8 @@ def fastest_start(question: Question) -> int:
     for part, cost in costs.items():
         if cost > SLOW_FACTOR * min(costs.values()) and part.start < start + REACH_FACTOR * work:
             start = part.stop
-    return start if nonces.stop - start >= ROOM_FACTOR * work else nonces.start
+    needed = (ROOM_FACTOR + ROOM_PER_PROOF * (count - 1)) * work
+    return range(start, nonces.stop) if nonces.stop - start >= needed else nonces
 
 
 def _blocks_per_hash(field: Field, work: int) -> float:

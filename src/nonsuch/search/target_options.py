@@ -67,9 +67,10 @@ class TargetOptions(NamedTuple):
         stop: int | None,
         wording: Wording,
         *,
-        has_count: bool = False,
+        count: int | None = None,
     ) -> Question:
         """The first proof; with only a `stop`, the lowest or highest hash. Raises `LocalError`."""
+        has_count = count is not None
         if self.fastest:
             self._validate_fastest(subject, start, stop, wording)
         if self.highest:
@@ -83,9 +84,9 @@ class TargetOptions(NamedTuple):
             question = question._replace(puzzle=replace(question.puzzle, highest=self.highest))
         question.check()
         if self.fastest:
-            from nonsuch.search.fastest_start import fastest_start  # It imports the generators.
+            from nonsuch.search.fastest_start import fastest_range  # It imports the generators.
 
-            return question._replace(nonces=range(fastest_start(question), question.nonces.stop))
+            return question._replace(nonces=fastest_range(question, count or 1))
         return question
 
     @property

@@ -322,7 +322,6 @@ def _create_ticket(
 ) -> Ticket:
     rest = options.copy()
     priority, detach = priority_of(rest.pop("priority", 0)), bool(rest.pop("detach", False))
-    question = question_from(subject, rest, has_count=count is not None)
     if count is not None:
         count = whole_number(count, "count")
         if not 1 <= count <= messages.PROOFS_MAX:
@@ -330,7 +329,7 @@ def _create_ticket(
                 f"count must be from 1 to {messages.PROOFS_MAX:,} for one job, not {shown(count)}:"
                 " for more, call solve with pool="
             )
-    ticket = Ticket.of(question, count, priority, detach=detach)
+    ticket = Ticket.of(question_from(subject, rest, count=count), count, priority, detach=detach)
     if job is not None:
         ticket.set_id(job, subject)
     return ticket
