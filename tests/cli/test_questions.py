@@ -124,3 +124,45 @@ def test_the_last_digit_of_a_long_hash_counts(run, option, step):
         ask = "a", "--hash", "sha512", option, f"{number + miss:0128x}"
         assert run("verify", *ask, "--nonce", "0").code == bool(miss)
         assert ("miss the target" in run("solve", *ask, "--upto", "0").errors) == bool(miss)
+
+
+HOPELESS = "will almost surely find no proof"
+HARD_HEADER = "00" * 72 + "f2b9441a"
+
+
+@pytest.mark.parametrize(
+    ("words", "warns"),
+    [
+        ("x --zeros 22", True),
+        ("x --ends 00000000000000000000", True),
+        ("x --difficulty 1e15", True),
+        ("x --zeros 12 --upto 1e9", True),
+        ("--template {nonce:04x} --zeros 6", True),
+        (f"{HARD_HEADER} -p bitcoin --zeros 22", True),
+        (f"{'00' * 76} -p bitcoin --zeros 22", True),
+        (f"{HARD_HEADER} -p bitcoin", False),
+        ("x --zeros 17", False),
+        ("x --zeros 22 --upto 1e6", False),
+        (f"x --equals {'ab' * 32} --upto 1e9", False),
+        ("x --upto 1e9", False),
+    ],
+)
+def test_a_target_that_the_range_will_miss_gets_a_warning(run, words, warns):
+    done = run("solve", *words.split(), "--timeout", "0", "--checkpoint", "off", "--threads", "1")
+    assert (done.code, HOPELESS in done.errors) == (124, warns)
+
+
+def test_python_logs_that_warning_once(caplog):
+    for text in ("x", "y"):
+        assert nonsuch.first(Puzzle(text, nonsuch.Hex(2)), Target.from_zero_bits(30)) is None
+    assert caplog.text.count("2**30 hashes, but the range has only about 2**8 nonces") == 1
+    with pytest.raises(nonsuch.SearchTimeout):
+        nonsuch.solve("x", zeros=22, timeout=0)
+    assert caplog.text.count(HOPELESS) == 2
+
+
+def test_one_hash_and_a_search_for_shares_need_no_likely_proof(run, caplog):
+    assert run("verify", "x", "--nonce", "1", "--zeros", "22").errors == ""
+    goal = nonsuch.Shares(EASY, until=Target.from_zero_bits(88))
+    nonsuch.search(Puzzle("x", nonsuch.Hex(2)), range(256), goal)
+    assert HOPELESS not in caplog.text

@@ -139,7 +139,7 @@ class PuzzleTask(NamedTuple):
     ) -> PuzzleTask:
         """The task of `verify`. A nonce outside `question.nonces` is invalid."""
         question = subject.ask(wanted.read(subject, FLAGS) or subject.target, commits=commits)
-        return cls(_validate_and_warn(question), wanted)
+        return cls(_validate_and_warn(question, seeks_proof=False), wanted)
 
     @property
     def puzzle(self) -> Puzzle:
@@ -229,9 +229,9 @@ class TypedQuestion(NamedTuple):
         return PuzzleTask(_validate_and_warn(question), self.wanted, self.proofs)
 
 
-def _validate_and_warn(question: Question) -> Question:
+def _validate_and_warn(question: Question, *, seeks_proof: bool = True) -> Question:
     if question.too_many_zeros:  # Python's functions only warn: programs rely on their result.
         raise LocalError(question.too_many_zeros)
-    for text in question.warnings():
+    for text in question.warnings(seeks_proof=seeks_proof):
         warn(text)
     return question

@@ -139,6 +139,7 @@ def question_of(
     stop: int | None,
     *,
     is_checked: bool = True,
+    seeks_proof: bool = True,
 ) -> Question:
     """The question of a call: the first proof, or without a target the lowest hash.
 
@@ -150,7 +151,7 @@ def question_of(
     question = subject.ask(target, start, None if stop is None else _validate_nonce(stop, "stop"))
     if is_checked and question.nonces:  # "No proof" is the true answer for an empty range.
         question.check()
-    for text in question.warnings():
+    for text in question.warnings(seeks_proof=seeks_proof):
         _warn(text)
     return question
 

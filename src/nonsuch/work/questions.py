@@ -9,6 +9,7 @@ so is what they refuse.
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -29,6 +30,12 @@ HASH_SECONDS_MAX = 3600
 
 ENDLESS_NONCES = 2**48
 """A processor needs weeks for this many."""
+
+HOPELESS_FACTOR = 100
+"""A target that needs this many times the nonces of its range is met in one search of 100."""
+
+SHORT_RANGE_NONCES = 2**24
+"""Programs search such parts of a range one by one, and each takes about a second at most."""
 
 TINY_HASH = 2**192
 """Only one hash in 2**64 is lower."""
@@ -187,6 +194,23 @@ class Question(NamedTuple):
         )
 
     @property
+    def _why_hopeless(self) -> str:
+        """Why the range almost surely has no proof; empty if it may well have one."""
+        _, puzzle, target, nonces = self
+        work, size = expected_work(puzzle, target), nonces.stop - nonces.start
+        if target is None or work is None or not 0 < HOPELESS_FACTOR * size <= work:
+            return ""
+        is_short_part = size <= SHORT_RANGE_NONCES and nonces.stop < puzzle.nonce.count
+        # A real block has a proof, however hard the target is that stands before its nonce.
+        if is_short_part or puzzle.prefix.endswith(target.bits.to_bytes(4, "little")):
+            return ""
+        return (
+            f"the target needs about 2**{math.log2(work):.0f} hashes, but the range has only about"
+            f" 2**{math.log2(size):.0f} nonces, so the search will almost surely find no proof:"
+            " choose an easier target (each hex digit counts as four bits), or a longer range"
+        )
+
+    @property
     def has_placeholder(self) -> bool:
         """Whether its text looks like a template, although it is not read as one."""
         preset, prefix = self.subject.preset, self.puzzle.prefix
@@ -194,9 +218,9 @@ class Question(NamedTuple):
         # To look for one byte is many times faster than to look for a pattern.
         return is_text and ord("{") in prefix and re.search(rb"\{nonce[:}]", prefix) is not None
 
-    def warnings(self) -> Iterator[str]:
-        """What has a true answer, but is probably not meant."""
-        if why := self._why_unreachable:
+    def warnings(self, *, seeks_proof: bool = True) -> Iterator[str]:
+        """What has a true answer, but is probably not meant. `verify` and shares seek no proof."""
+        if why := self._why_unreachable or (seeks_proof and self._why_hopeless):
             yield why
         if why := self.subject.missing_preset:
             yield why
