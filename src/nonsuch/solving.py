@@ -299,10 +299,9 @@ def _read_message(
     is_binary: bool,
 ) -> tuple[Input, bytes | str | None]:
     """The subject and the template. As for the command, the template "-" is the file's text."""
-    text, what = (subject, "message") if template is None else (template, "template")
-    if file is None and isinstance(text, str):
+    if file is None and isinstance(text := template or subject, str):
         option = "file=PATH" if template is None else 'template="-" and file=PATH'
-        message_input.warn_if_file_name(text, what, option, ARGUMENTS.warn)
+        message_input.warn_if_file_name(text, option, ARGUMENTS.warn)
     if file is None and not is_hex:
         return subject, template
     if is_hex and (is_binary or template is not None):

@@ -175,7 +175,7 @@ BLOCK = "-p", "namechain", f"{'0' * 64} {'a' * 22}"
         (("solve", *EVENT, "--bits", "20"), "write --zero-bits N"),
         (("solve", *BLOCK, "--zeros", "0", "--start", "1e11"), "use a shorter name"),
         (("verify", *EVENT), "has no nonce yet"),
-        (("verify", "-p", "namechain", f"{'0' * 64} anna TWFu"), "only decimal numbers"),
+        (("solve", "-p", "namechain", f"{'0' * 64} anna TWFu"), "only decimal numbers"),
         (("verify", "x"), "add --nonce N"),
         (("submit", "1", "--template", "{nonce}", "--liteminer", "-n", "9"), "only finds the"),
     ],

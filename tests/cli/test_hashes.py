@@ -71,7 +71,7 @@ def test_verify_compares_all_of_a_long_hash(run) -> None:
         (("verify", "x", "--nonce", "1", "--hash", "a" * 40), "such as --hash sha1"),
         (("verify", "-p", "litecoin", "--hex", "00" * 72 + "ffff001d"), "no nonce yet"),
         (("verify", "-p", "hashcash", "anna@example.org"), "is not a stamp"),
-        (("verify", "-p", "hashcash", "0:040308:anna:f2361c24"), "a stamp of version 1"),
+        (("verify", "-p", "hashcash", "0:040308:anna:f2361c24"), "a stamp of version 0"),
         (("verify", "-p", "hashcash", "1:0::anna::r:1"), "has no date"),
         (("verify", "-p", "hashcash", "1:0:250314:anna::r:-1"), "COUNTER of a stamp"),
         (("verify", "-p", "hashcash", "1:161:250314:anna::r:1"), "from 0 to 160"),

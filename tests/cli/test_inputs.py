@@ -99,7 +99,12 @@ REFUSED: list[tuple[Sequence[str], str]] = [
     (("bench", "--preset", "peer"), "bench does not measure the preset 'peer'"),
     (("verify", "x"), "--nonce"),
     (("verify", "x", "--nonce", "-1"), "--nonce must be a nonce"),
-    (("verify", "x", "--nonce", "2**64"), "--nonce must be a nonce"),
+    (("verify", "x", "--nonce", "999**9999"), "--nonce must have at most"),
+    (("verify", "--template", "{nonce:016x}", "--nonce", "2**64"), "--nonce must be a nonce"),
+    (("verify", "100", "-p", "peer", "--nonce", "2**64"), "--nonce must be a nonce"),
+    (("verify", "x", "-p", "race", "--nonce", "k7Qz"), "--nonce must be a whole number"),
+    (("verify", "x", "-p", "race"), "add --nonce N"),
+    (("verify", "--template", "{nonce}", "--zeros", "0"), "add --nonce N"),
     (("verify", "x", "--nonce", "5", "--hash", "123"), "--hash must be 64 hex digits"),
     (("verify", "x", "--nonce", "5", "--hash", "g" * 64), "--hash must be 64 hex digits"),
     # Commands and options that do not exist.
@@ -326,7 +331,7 @@ def test_the_name_of_a_file_is_hashed_with_a_warning(run, tmp_path, monkeypatch,
     Path("input.txt").write_text("a{nonce}")
     answer = run("verify", "input.txt", "--nonce", "1")
     assert answer.facts["hash"] == hashlib.sha256(b"input.txt1").hexdigest()
-    assert "'input.txt' is the name of a file: to hash its content, use --file" in answer.errors
+    assert "'input.txt' is the name of a file" in answer.errors
     assert "use --file" in run("solve", "./input.txt", *UPTO).errors
     assert "use --file" in run("submit", "7270", "input.txt", "--hex", *UPTO).errors
     assert "use --template - --file PATH" in run("solve", "--template", "input.txt", *UPTO).errors

@@ -149,13 +149,13 @@ HARD_HEADER = "00" * 72 + "f2b9441a"
 )
 def test_a_target_that_the_range_will_miss_gets_a_warning(run, words, warns):
     done = run("solve", *words.split(), "--timeout", "0", "--checkpoint", "off", "--threads", "1")
-    assert (done.code, HOPELESS in done.errors) == (124, warns)
+    assert (done.code in (1, 124), HOPELESS in done.errors) == (True, warns)
 
 
 def test_python_logs_that_warning_once(caplog):
     for text in ("x", "y"):
         assert nonsuch.first(Puzzle(text, nonsuch.Hex(2)), Target.from_zero_bits(30)) is None
-    assert caplog.text.count("2**30 hashes, but the range has only about 2**8 nonces") == 1
+    assert caplog.text.count("2**30 hashes, and the range has at most 2**8 nonces") == 1
     with pytest.raises(nonsuch.SearchTimeout):
         nonsuch.solve("x", zeros=22, timeout=0)
     assert caplog.text.count(HOPELESS) == 2

@@ -289,8 +289,83 @@ def test_each_stamp_of_a_mail_has_its_own_verdict(run):
     assert run(*ask[:-1], f"X-Hashcash:\n{STAMP}").code == 0
 
 
-@pytest.mark.parametrize("nonce", ["1ff8640245", "00FF", "k7Qz"])
-def test_a_nonce_with_letters_gets_the_template_that_takes_it(run, nonce):
-    rest = "--nonce", nonce, "--hash", hashlib.sha256(f"a b{nonce}".encode()).hexdigest()
-    _, template = run("verify", "a b", *rest).errors.split("--template ")
-    assert run("verify", "--template", template.strip()[1:-1], *rest).code == 0
+# Proofs of other programs, which no search of ours could find.
+
+
+def check_hash(run, text, *ask):
+    """The command hashes this text, and tells it from another one. Returns its report."""
+    answer = run("verify", *ask, "--hash", sha256(text))
+    assert (answer.code, answer.errors) == (0, "")
+    assert run("verify", *ask, "--hash", sha256(text + "x")).code == 1
+    return json.loads(run("verify", *ask, "--hash", sha256(text), "--json").output)
+
+
+@pytest.mark.parametrize("nonce", ["1ff8640245", "00FF", "k7Qz", "e" * 128, "9" * 5000])
+def test_a_nonce_that_is_not_a_number_is_hashed_as_it_is(run, nonce):
+    report = check_hash(run, f"a b{nonce}", "a b", "--nonce", nonce)
+    assert (report["nonce"], report["nonce_text"]) == (None, nonce)
+
+
+@pytest.mark.parametrize(
+    ("form", "typed", "hashed", "number"),
+    [
+        ("", "2**64", str(2**64), 2**64),
+        ("", "8" * 150, "8" * 150, int("8" * 150)),
+        (":030d", str(2**70), f"{2**70:030d}", 2**70),
+        (":x", "ab" * 64, "ab" * 64, int("ab" * 64, 16)),
+        (":024X", hex(2**70), f"{2**70:024X}", 2**70),
+        (":[a-zA-Z0-9]{16}", "Zq3kXw9PbT000001", "Zq3kXw9PbT000001", None),
+        (":[a-z]{20}[0-9]", "z" * 20 + "7", "z" * 20 + "7", None),
+    ],
+)
+def test_a_nonce_may_have_more_than_64_bits(run, form, typed, hashed, number):
+    ask = "--template", f"<{{nonce{form}}}>", "--nonce"
+    assert check_hash(run, f"<{hashed}>", *ask, typed)["nonce"] == number
+    check_hash(run, f"<{hashed}>", *ask, run("verify", *ask, typed).facts["nonce"])
+
+
+def test_a_long_nonce_is_not_misread_silently_either(run):
+    answer = run("verify", "--template", "{nonce:024x}", "--nonce", "8" * 24)
+    assert f"write 0x{'8' * 24}" in answer.errors
+    padded = "0" * 70 + "1"
+    assert run("verify", "x", "--nonce", padded, "--hash", sha256(f"x{padded}")).code == 0
+
+
+@pytest.mark.parametrize("alphabet", [r"\x00\xff\x0a'\x22\\ x0", r"\x09\x0d\xe9n\\"])
+def test_each_nonce_is_read_as_solve_prints_it(run, alphabet):
+    ask = "--template", f"<{{nonce:[{alphabet}]{{1,2}}}}>"
+    lines = run("solve", *ask, "--zeros", "0", "--count", "99").output.splitlines()
+    nonces, hashes = ([n[9:] for n in lines if n.startswith(word)] for word in ("nonce", "hash"))
+    assert len(nonces) >= 30
+    for printed, claimed in zip(nonces, hashes, strict=True):
+        pasted = printed[1:-1] if len(printed) > 2 and printed[0] in "'\"" else printed
+        for typed in {printed, pasted}:
+            assert run("verify", *ask, "--nonce", typed, "--hash", claimed).code == 0, typed
+
+
+@pytest.mark.parametrize("nonce", ["0zQ", "9" * 26, "-1", "", 'a"b\\\n', "grüße 🙂"])
+def test_the_nonce_of_a_nostr_event_is_any_text(run, nonce):
+    event = {"pubkey": "a" * 64, "created_at": 1, "kind": 1, "tags": [["nonce", nonce, "0"]]}
+    event["content"] = "hello"
+    hashed = json.dumps([0, *event.values()], separators=(",", ":"), ensure_ascii=False)
+    event["id"] = hashlib.sha256(hashed.encode()).hexdigest()
+    ask = "verify", "-p", "nostr"
+    assert run(*ask, json.dumps(event)).code == 0
+    shown = json.loads(run(*ask, json.dumps(event), "--json").output)["nonce_text"]
+    assert f'["nonce","{shown}","0"]' in hashed
+    assert run(*ask, json.dumps(event | {"content": "edited"})).code == 1
+
+
+def test_the_nonce_of_a_namechain_block_may_have_letters(run):
+    block = f"{'0' * 64} anna TWFu"
+    check_hash(run, block, "-p", "namechain", block, "--zeros", "0")
+
+
+def test_a_finished_text_needs_no_nonce(run):
+    answer = run("verify", "--zeros", "5", stdin=b"hello156056\n")
+    assert (answer.code, answer.facts["hash"]) == (0, sha256("hello156056"))
+    assert "nonce" not in answer.facts
+    answer = run("verify", "hello", "--zeros", "5")
+    assert (answer.code, "without --nonce" in answer.facts["note"]) == (1, True)
+    assert check_hash(run, "a 1 b", "a 1 b")["nonce"] is None
+    assert "line end" in run("verify", "a1", "--hash", sha256("a1\n")).facts["cause"]

@@ -233,7 +233,8 @@ class AnswerPrinter:
         lowest = "the lowest" if self.task.puzzle.prefers_low else "the lowest rank"
         which = "the best so far" if self.series.stopped else lowest
         yield from self.task.field_lines(fields.nonce)
-        yield self.task.nonce_line(fields.nonce) + ("" if self._count else f"   ({which})")
+        line = self.task.nonce_line(fields.nonce, fields.characters)
+        yield line if self._count else f"{line}   ({which})"
         yield from self.task.hash_lines(fields.hash, fields.id)
 
     def _search_summary_lines(self, report: _SearchReport, source: Source) -> Iterator[str]:

@@ -2,75 +2,85 @@
 
 `00004568` is the number 4568, or eight characters: `verify` tries both readings, and says which one
 it shows. Digits of a hex nonce have only one reading, because the other would be another nonce.
+A nonce that no search could find, such as one of more than 64 bits, is hashed as it is `Written`.
 """
 
 from __future__ import annotations
 
 import re
-from dataclasses import replace
+from contextlib import suppress
+from dataclasses import dataclass, replace
 
-from nonsuch import Alphabet, Decimal, Hex, LocalError, Mask, Proof, Puzzle
+from nonsuch import Alphabet, Decimal, Hex, LocalError, Mask, NonceEncoding, Proof, Puzzle
 from nonsuch.cli.inputs import parse_nonce
 from nonsuch.support.basics.numerals import whole_numeral
-from nonsuch.support.system.quoting import quote
-from nonsuch.work.nonce import WIDTH_MAX, TextEncoding
+from nonsuch.work.nonce import NONCE_COUNT_MAX, WIDTH_MAX, NonceTooLarge, TextEncoding
 from nonsuch.work.questions import TEMPLATE, Question
+from nonsuch.work.templates import form_of
 
-_PADDED = f"0[0-9]{{1,{WIDTH_MAX - 1}}}"
+NUMBER_MAX = 2**800
+"""The 200 hex digits that a number may have. A power could be too long for Python to write it."""
+
+_ESCAPE = r"\\(x[0-9a-f]{2}|[\\'tnr])"
+"""What `format_characters` writes for a character that cannot be seen."""
 
 SHOWN_BYTES_MAX = 30
 """What a warning shows of the text on each side of the nonce."""
 
-TEMPLATE_CHARACTERS_MAX = 200
-"""An error does not repeat a longer text: a person has hardly typed it."""
 
-_FORMS = {"[0-9a-f]{1,16}": "0%dx", "[0-9A-F]{1,16}": "0%dX", "[0-9A-Za-z]+": "[0-9A-Za-z]{%d}"}
-"""Nonces with letters, and their forms in a template."""
+@dataclass(frozen=True)
+class Written:
+    """An encoding whose only nonce, 0, is this `text`. People may know that as a `number`."""
+
+    text: str
+    number: int | None = None
+    codec: str = "utf-8"
+    count: int = 1
+
+    def encode(self, _nonce: int, /) -> bytes:
+        """The bytes of the text."""
+        return self.text.encode(self.codec)
+
+    def proof(self, puzzle: Puzzle) -> Proof:
+        """The proof with this text in place of the puzzle's nonce."""
+        return replace(puzzle, nonce=self).prove(0)  # type: ignore[arg-type]  # an `OwnEncoding`
 
 
 def possible_proofs(typed: str, question: Question) -> list[Proof]:
-    """The one or two proofs that this nonce may mean. If neither is valid, the first is shown."""
+    """The proofs that this nonce may mean. If all are invalid, the first is shown."""
     puzzle, preset = question.puzzle, question.subject.preset
     if isinstance(puzzle.nonce, Alphabet | Mask):
-        return [puzzle.prove(_parse_alphabet_nonce(typed, puzzle.nonce))]
+        return _alphabet_proofs(typed, puzzle, puzzle.nonce)
     if isinstance(puzzle.nonce, Hex):
-        return [puzzle.prove(_parse_hex_nonce(typed.strip(), puzzle.nonce))]
-    number = puzzle.prove(_parse_plain_nonce(typed, question))
-    # The other networks send a nonce as a number, so they never hash leading zeros.
+        return [_number_proof(_hex_numeral(typed.strip(), puzzle.nonce), puzzle)]
+    # The other networks send a nonce as a number, so they never hash letters or leading zeros.
     is_text = preset.name == "plain" or preset is TEMPLATE or preset.document is not None
-    if is_text and puzzle.nonce == Decimal() and re.fullmatch(_PADDED, typed.strip()):
-        return [number, as_written(typed.strip(), puzzle)]
-    return [number]
+    digits = typed.strip() if is_text and puzzle.nonce == Decimal() else ""
+    if re.fullmatch("[0-9A-Za-z]+", digits) and whole_numeral(digits) is None:
+        return [as_written(digits, puzzle)]
+    padded = [as_written(digits, puzzle)] if re.fullmatch("0[0-9]+", digits) else []
+    return [_number_proof(typed, puzzle), *padded]
 
 
-def as_written(digits: str, puzzle: Puzzle) -> Proof:
-    """The proof that has exactly these decimal digits as its nonce."""
-    if not re.fullmatch("[0-9]+", digits):
-        raise LocalError(
-            f"the message has the nonce {digits[:40]!r}; only decimal numbers can be checked here"
-        )
-    nonce = parse_nonce(digits, "its nonce", puzzle.nonce.count)
-    return replace(puzzle, nonce=Decimal(len(digits))).prove(nonce)
+def as_written(text: str, puzzle: Puzzle) -> Proof:
+    """The proof that has exactly this text in place of a decimal nonce."""
+    number = whole_numeral(text) if re.fullmatch("[0-9]+", text) else None
+    if number is None or number >= NONCE_COUNT_MAX or len(text) > WIDTH_MAX:
+        return Written(text, number).proof(puzzle)
+    return replace(puzzle, nonce=Decimal(len(text))).prove(number)
 
 
-def within_message(typed: str, question: Question) -> Proof | None:
-    """The proof whose whole text is the message, if that has this nonce in it already."""
-    if question.subject.preset.name != "plain" or not re.fullmatch("[0-9]{1,19}", typed):
-        return None
-    before, separator, after = question.subject.message.partition(typed.encode())
-    puzzle = replace(question.puzzle, prefix=before, suffix=after)
-    return as_written(typed, puzzle) if separator else None
-
-
-def ambiguity_warning(typed: str, shown: Proof, proofs: list[Proof], *, is_valid: bool) -> str:
+def ambiguity_warning(
+    typed: str, encoding: NonceEncoding, shown: Proof, proofs: list[Proof], *, is_valid: bool
+) -> str:
     """A warning if the user may expect another text than that of the shown proof; else empty."""
-    encoding, digits = shown.puzzle.nonce, typed.strip()
+    digits, hashed = typed.strip(), shown.puzzle.nonce.encode(shown.nonce).decode("latin-1")
     if not isinstance(encoding, TextEncoding):
         return ""
-    if encoding.encode(shown.nonce).decode("latin-1") in (typed, digits):
+    if hashed in (digits, *_unescaped(typed)):
         if isinstance(encoding, Alphabet | Mask) and digits.isdecimal() and not is_valid:
             return f"--nonce {digits} is read as characters, which `status` shows as `written`"
-        if shown is proofs[0]:
+        if shown is proofs[0] or isinstance(encoding, Alphabet | Mask):
             return ""
         return f"--nonce {digits} is valid in {_snippet(shown)}, but not in {_snippet(proofs[0])}"
     if len(proofs) == 1 and not _may_be_literal_nonce(digits, encoding):
@@ -97,34 +107,45 @@ def _snippet(proof: Proof) -> str:
     return repr(before + text.decode(errors="replace") + after)
 
 
-def _parse_plain_nonce(typed: str, question: Question) -> int:
-    """A number. For a nonce with letters, the error has the template that takes it."""
-    puzzle = question.puzzle
-    try:
-        return parse_nonce(typed, "--nonce", puzzle.nonce.count)
-    except LocalError as error:
-        forms = [form for pattern, form in _FORMS.items() if re.fullmatch(pattern, typed)]
-        is_text = isinstance(puzzle.nonce, Decimal) and question.subject.preset.document is None
-        if not (forms and is_text) or whole_numeral(typed) is not None:
-            raise
-        field = f"{{nonce:{forms[0] % len(typed)}}}"
-        text = (puzzle.prefix + field.encode() + puzzle.suffix).decode(errors="surrogateescape")
-        is_shown = len(text) <= TEMPLATE_CHARACTERS_MAX and text.isprintable()
-        raise LocalError(
-            f"{error}: for a nonce with letters, replace the message and any --preset by"
-            f" --template {quote(text if is_shown else 'TEXT' + field)}"
-        ) from None
+def _number_proof(typed: str, puzzle: Puzzle) -> Proof:
+    """A number of more than 64 bits counts too, if the text has room for its digits."""
+    encoding, number = puzzle.nonce, whole_numeral(typed) or 0
+    stop = 16**encoding.width if isinstance(encoding, Hex) and encoding.width else NUMBER_MAX
+    if isinstance(encoding, Decimal | Hex) and NONCE_COUNT_MAX <= number < stop:
+        return Written(format(number, form_of(encoding)[1:]), number).proof(puzzle)
+    return puzzle.prove(parse_nonce(typed, "--nonce", encoding.count))
 
 
-def _parse_alphabet_nonce(typed: str, alphabet: Alphabet | Mask) -> int:
+def _alphabet_proofs(typed: str, puzzle: Puzzle, alphabet: Alphabet | Mask) -> list[Proof]:
     """Its characters. If the alphabet has bytes that cannot be typed, also its number with 0x."""
+    proofs, errors = [], []
     if typed.startswith("0x") and not re.fullmatch(b"[ -~]+", b"".join(alphabet.digits.classes)):
-        return parse_nonce(typed, "--nonce", alphabet.count)
-    return alphabet.decode(typed)
+        with suppress(LocalError):
+            proofs.append(_number_proof(typed, puzzle))
+    for data in (text.encode("latin-1", "backslashreplace") for text in _unescaped(typed)):
+        try:
+            proofs.append(puzzle.prove(alphabet.decode(data)))
+        except NonceTooLarge:
+            proofs.append(Written(data.decode("latin-1"), codec="latin-1").proof(puzzle))
+        except LocalError as error:
+            errors.append(error)
+    if not proofs:
+        raise errors[-1]
+    return proofs
 
 
-def _parse_hex_nonce(typed: str, encoding: Hex) -> int:
+def _unescaped(typed: str) -> list[str]:
+    """The text itself, and what it means as `solve` prints a nonce; a shell removes the quotes."""
+    printed = typed, re.sub(r"""\A(['"])(.*)\1\Z""", r"\2", typed)
+    return [typed, *(re.sub(_ESCAPE, _character_of, text) for text in printed)]
+
+
+def _character_of(escape: re.Match[str]) -> str:
+    return escape[0].encode().decode("unicode_escape")
+
+
+def _hex_numeral(typed: str, encoding: Hex) -> str:
     """The digits as they stand in the text, unless they are a plain decimal number."""
     width = f"{{{encoding.width}}}" if encoding.width else "+"
     is_copied = re.fullmatch(f"(?![1-9][0-9]*$)[0-9a-fA-F]{width}", typed)
-    return parse_nonce(f"0x{typed}" if is_copied else typed, "--nonce", encoding.count)
+    return f"0x{typed}" if is_copied else typed

@@ -25,8 +25,6 @@ from nonsuch.work.presets import preset_named
 from nonsuch.work.questions import TEMPLATE, Question, Subject
 from nonsuch.work.templates import characters_of
 
-_TEMPLATE_FILE = "--template - --file PATH"
-
 
 @dataclass
 class PuzzleOptions(Group):
@@ -72,9 +70,9 @@ class PuzzleOptions(Group):
 
     def text(self, message: str | None, *, mail: bool = False) -> bytes:
         """The bytes of a message, or without one those of --file or of standard input."""
-        what = ("message", "--file") if self.template is None else ("template", _TEMPLATE_FILE)
+        reads = "--file" if self.template is None else "--template - --file PATH"
         if message is not None and message != "-":
-            warn_if_file_name(message, *what, warn)
+            warn_if_file_name(message, reads, warn)
         return read_message(
             message, self.file, hexadecimal=self.hexadecimal, binary=self.binary, mail=mail
         )
@@ -89,7 +87,7 @@ class PuzzleOptions(Group):
         if message is not None or (self.file is not None and self.template != "-"):
             raise LocalError(
                 "give a message or --template, not both; a template has all the text, and"
-                f" `{_TEMPLATE_FILE}` reads it from a file"
+                " `--template - --file PATH` reads it from a file"
             )
         if self.preset != "plain" or self.hexadecimal:
             raise LocalError("--template takes plain text: remove --preset and --hex")
@@ -183,13 +181,12 @@ class PuzzleTask(NamedTuple):
         family = self.puzzle.function.family
         return [f"hash     {hexdigest}   ({family})", f"id       {block}   (sha256d)"]
 
-    def nonce_line(self, nonce: int) -> str:
+    def nonce_line(self, nonce: int | None, characters: str | None) -> str:
         """The line that shows a nonce, as `verify --nonce` takes it."""
         encoding = self.puzzle.nonce
-        if not isinstance(encoding, Alphabet | Mask | Hex):
+        if nonce is not None and not isinstance(encoding, Alphabet | Mask | Hex):
             return f"nonce    {nonce}"
-        characters = format_characters(characters_of(encoding, nonce))
-        return f"nonce    {'0x' if isinstance(encoding, Hex) else ''}{characters}"
+        return f"nonce    {'0x' * isinstance(encoding, Hex)}{format_characters(characters or '')}"
 
     def target_lines(self) -> list[str]:
         """The line that says which hashes count, if there is a target."""

@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch import LocalError, Proof
+from nonsuch.cli.nonce_option import Written
 from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions
 from nonsuch.cli.terminal import printable
 from nonsuch.search.target_options import hex_digits
@@ -41,8 +42,9 @@ class FieldReport(msgspec.Struct):
 class VerifyReport(msgspec.Struct, omit_defaults=True):
     """The output of `--json`. `nonce_text` is for programs that would round the number.
 
-    The counter of a stamp is any text, so it is only in `nonce_text`. If a mail has several stamps,
-    `stamps` has a report for each, and the other fields are those of the first valid one.
+    A nonce without a number, such as a stamp's counter, is only in `nonce_text`; for a finished
+    text, that is empty. If a mail has several stamps, `stamps` has a report for each, and the other
+    fields are those of the first valid one.
     """
 
     nonce: int | None
@@ -101,12 +103,13 @@ class ProofVerdict(NamedTuple):
 
     def lines(self) -> list[str]:
         """The report for people."""
-        task, _, claimed, report = self
+        task, proof, claimed, report = self
         lines = task.text_lines(report.text)
-        if report.nonce is not None:
-            lines += [*task.field_lines(report.nonce), task.nonce_line(report.nonce)]
         if report.stamp is not None:
             lines += _stamp_lines(report.stamp)
+        elif report.nonce_text:
+            lines += task.field_lines(proof.nonce)
+            lines.append(task.nonce_line(report.nonce, report.characters))
         lines += task.hash_lines(report.hash, report.id)
         if report.hash_matches is not None:
             same = "the same as the id" if claimed == report.id else "the same"
@@ -124,6 +127,8 @@ class ProofVerdict(NamedTuple):
             return _NO_TARGET if report.hash_matches else NOTHING_CHECKED
         if report.stamp is not None:
             return _OF_STAMP
+        if not report.nonce_text and self.task.question.subject.preset.name == "plain":
+            return "without --nonce, the message is hashed as it is"
         return _OF_BLOCK if report.fields and report.valid else ""
 
 
@@ -142,9 +147,12 @@ def _build_report(task: PuzzleTask, proof: Proof, claimed: str | None) -> Verify
     target, block = question.target, question.id(proof)
     matches = None if claimed is None else claimed in (proof.hexdigest, block)
     meets = None if target is None else task.admits(proof)
+    written = proof.puzzle.nonce if isinstance(proof.puzzle.nonce, Written) else None
+    nonce = written.number if written else proof.nonce
+    characters = written.text if written else task.characters(proof.nonce)
     return VerifyReport(
-        nonce=proof.nonce,
-        nonce_text=str(proof.nonce),
+        nonce=nonce,
+        nonce_text=(characters or "") if nonce is None else str(nonce),
         hash=proof.hexdigest,
         compared=proof.puzzle.compared(proof.digest),
         hash_matches=matches,
@@ -153,7 +161,7 @@ def _build_report(task: PuzzleTask, proof: Proof, claimed: str | None) -> Verify
         valid=matches is not False and meets is not False,
         origin=task.origin,
         ends=task.ends,
-        characters=task.characters(proof.nonce),
+        characters=characters or None,
         function=task.function,
         id=block,
         fields=_block_header_fields(proof) if question.subject.preset.takes_blocks else None,

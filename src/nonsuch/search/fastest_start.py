@@ -32,8 +32,7 @@ NOSTR_NONCE_COUNT = 2**32
 def fastest_range(question: Question, count: int) -> range:
     """The nonces for `count` proofs, from a start that is unlikely to lead to a slow length."""
     subject, puzzle, target, nonces = question
-    if subject.preset.name == "nostr":
-        nonces = nonces[:NOSTR_NONCE_COUNT]
+    nonces = nonces[:NOSTR_NONCE_COUNT] if subject.preset.name == "nostr" else nonces
     digits, work = digits_of(puzzle.nonce), expected_work(puzzle, target)
     if digits is None or work is None or work < WORK_MIN:
         return nonces

@@ -28,9 +28,7 @@ def text_message(content: bytes, source: str, binary: str) -> bytes:
     except LocalError as error:
         raise LocalError(f"{error}, or use {binary} to hash its bytes unchanged") from None
     if "\0" in text:  # A git object, for example: without its last line end it has another id.
-        raise LocalError(
-            f"{source} has a zero byte, so it is not text: use {binary} to hash its bytes unchanged"
-        )
+        raise LocalError(f"{source} has a zero byte, so it is not text: use {binary} to hash it")
     return text.encode().removesuffix(b"\n").removesuffix(b"\r")
 
 
@@ -40,12 +38,14 @@ def refuse_empty(message: bytes, source: str) -> None:
         raise LocalError(f'{source} is empty: put the message there, or use "" for an empty one')
 
 
-def warn_if_file_name(text: str, what: str, option: str, warn: Callable[[str], None]) -> None:
+def warn_if_file_name(text: str, option: str, warn: Callable[[str], None]) -> None:
     """Warn if a message or a template is the name of a file, which `option` would read."""
     # For a name such as \\host\share, Windows would connect to that host.
     is_local = len(text) <= NAME_CHARACTERS_MAX and not re.match(r"[/\\][/\\?]", text)
     if is_local and os.path.isfile(text):  # noqa: PTH113  # `pathlib` is slower.
-        warn(f"the {what} {text!r} is the name of a file: to hash its content, use {option}")
+        warn(
+            f"{text!r} is the name of a file, which is not read: to hash its content, use {option}"
+        )
 
 
 def hex_message(text: str, source: str) -> bytes:

@@ -70,15 +70,14 @@ class TargetOptions(NamedTuple):
         count: int | None = None,
     ) -> Question:
         """The first proof; with only a `stop`, the lowest or highest hash. Raises `LocalError`."""
-        has_count = count is not None
         if self.fastest:
             self._validate_fastest(subject, start, stop, wording)
         if self.highest:
-            self._validate_highest(subject, stop, wording, has_count=has_count)
-        needs_target = stop is None or has_count
+            self._validate_highest(subject, stop, wording, has_count=count is not None)
+        needs_target = stop is None or count is not None
         target = self.read(subject, wording) or (subject.target if needs_target else None)
         if target is None and needs_target:
-            raise LocalError(subject.missing_preset or _no_goal_hint(wording, has_count=has_count))
+            raise LocalError(subject.missing_preset or _no_goal_hint(wording, count))
         question = subject.ask(target, start, stop)
         if self.highest:
             question = question._replace(puzzle=replace(question.puzzle, highest=self.highest))
@@ -184,9 +183,9 @@ class TargetOptions(NamedTuple):
         return "".join(f"{verb} {hex_digits(text)}" for verb, text in typed.items() if text)
 
 
-def _no_goal_hint(wording: Wording, *, has_count: bool) -> str:
+def _no_goal_hint(wording: Wording, count: int | None) -> str:
     targets = ", ".join(map(wording.name, _TARGETS))
-    if has_count:
+    if count is not None:
         return f"{wording.name('count')} needs a target: {targets}"
     return (
         f"add {wording.example('upto', 'N')} to find the lowest hash of the nonces 0 to N, or a"

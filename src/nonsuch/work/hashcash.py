@@ -73,8 +73,9 @@ class Stamp:
                 " and nonsuch.stamp(RESOURCE) make one"
             )
         if version != "1" or len(fields) != _FORM.count(":"):
+            what = "a stamp of version 0, and not" if version == "0" else "not"
             raise LocalError(
-                f"{text!r:.100} is not a stamp of version 1, which is {_FORM}; no field has a"
+                f"{text!r:.100} is {what} a stamp of version 1, which is {_FORM}; no field has a"
                 " colon, not even the resource"
             )
         return cls(*fields)

@@ -53,6 +53,10 @@ _BYTES = bytes(range(256))
 _HEX_COUNTS = [min(16**width, NONCE_COUNT_MAX) for width in range(WIDTH_MAX + 1)]
 
 
+class NonceTooLarge(LocalError):
+    """A text has the form of a nonce, but no search can reach it."""
+
+
 class OwnEncoding(Protocol):
     """What a program's own way to write a nonce must have."""
 
@@ -352,7 +356,7 @@ class Mask:
 
 def _validate_decoded(nonce: int, text: bytes, what: str) -> int:
     if nonce >= NONCE_COUNT_MAX:
-        raise LocalError(
+        raise NonceTooLarge(
             f"only the first 2**64 texts of {what} are nonces, and {_quote(text)} comes"
             " later: make its first characters a part of the text before the nonce"
         )

@@ -90,14 +90,14 @@ def with_target(event: NostrEvent, target: Target | None) -> bytes:
 
 
 def claim_of(event: NostrEvent) -> tuple[str, str] | None:
-    """The nonce that the event has, and its id or an empty text; None without a nonce."""
+    """The event's nonce as it is hashed, and its id or an empty text; None without a nonce."""
     parsed = _parse_event(event)
     claimed = str(parsed.fields.get("id") or "")
     if claimed and not _HEX_64.fullmatch(claimed):
         raise LocalError(
             f'the event\'s "id" must be 64 lower-case hex digits, not {claimed[:80]!r}'
         )
-    return (parsed.values[0], claimed) if parsed.values else None
+    return (_compact_json(parsed.values[0])[1:-1].decode(), claimed) if parsed.values else None
 
 
 def mined_event(event: NostrEvent, proof: Proof) -> dict[str, object]:

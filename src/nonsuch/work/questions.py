@@ -9,7 +9,6 @@ so is what they refuse.
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -205,8 +204,8 @@ class Question(NamedTuple):
         if is_short_part or puzzle.prefix.endswith(target.bits.to_bytes(4, "little")):
             return ""
         return (
-            f"the target needs about 2**{math.log2(work):.0f} hashes, but the range has only about"
-            f" 2**{math.log2(size):.0f} nonces, so the search will almost surely find no proof:"
+            f"the target needs about 2**{work.bit_length() - 1} hashes, and the range has at most"
+            f" 2**{(size - 1).bit_length()} nonces, so the search will almost surely find no proof:"
             " choose an easier target (each hex digit counts as four bits), or a longer range"
         )
 

@@ -11,7 +11,7 @@ import msgspec
 from nonsuch import LocalError, Puzzle, Raw
 from nonsuch.cli import EXIT_NO, options
 from nonsuch.cli.inputs import parse_nonce
-from nonsuch.cli.nonce_option import ambiguity_warning, as_written, possible_proofs, within_message
+from nonsuch.cli.nonce_option import ambiguity_warning, as_written, possible_proofs
 from nonsuch.cli.options import option
 from nonsuch.cli.puzzle_options import PuzzleOptions, PuzzleTask, TargetOptions
 from nonsuch.cli.terminal import output, print_result, warn
@@ -25,10 +25,7 @@ from nonsuch.work.questions import Subject
 _CLAIM = "(?i)(0x)?[0-9a-f]*|[^:]{32,}"
 """A value of --hash that is meant as a hash. No name has only hex digits, or is that long."""
 
-_HAS_NONCE = (
-    "the nonce is added to the message, but the message alone is valid: write {nonce} in place of"
-    " the nonce, and put --template before the text"
-)
+_HAS_NONCE = "--nonce is added to the message, but the message alone is valid: remove --nonce"
 
 
 def verify(
@@ -48,7 +45,7 @@ def verify(
 ) -> int:
     """The hash of message and nonce is compared with the target, and with --hash HEX.
 
-    A number after the message is the nonce too.
+    A number after the message is the nonce too. Without a nonce, the message is hashed as it is.
 
     Without a target option, the target of the preset counts, if it has one. The exit code is 0 if
     both checks pass, and 1 if one fails; then the command names the cause, if it finds one. A whole
@@ -58,14 +55,13 @@ def verify(
 
     Example: nonsuch verify "Your transaction data" --nonce 154 --zeros 2
     """
-    preset, chosen = asked.preset, preset_named(asked.preset)
-    if nonce is None and chosen.document is None and chosen.nonce_of is None:
-        raise LocalError(
-            "add --nonce N: the nonce to check, and leave it out of the message; for a block or a"
-            " mail that has its own, add --preset bitcoin or --preset hashcash"
-        )
+    preset, chosen, wanted = asked.preset, preset_named(asked.preset), asked.wanted()
     function, claimed = _hash_name_and_digest(hashes or [])
-    wanted = asked.wanted()
+    if nonce is None and preset == "plain" and claimed is None and wanted == TargetOptions():
+        raise LocalError(
+            "add --nonce N, or for a finished text a target or --hash HEX; for a block or a mail"
+            " that has its own nonce, add --preset bitcoin or --preset hashcash"
+        )
     if asked.template is None:
         raw = asked.text(asked.message, mail=preset == "hashcash")
         if chosen.takes_blocks:
@@ -119,8 +115,13 @@ def _verify_subject(
 ) -> ProofVerdict:
     document = subject.preset.document
     own = None if document is None else document.claim(subject.message)
+    if own is not None and subject.preset.name == "namechain":
+        # For `solve`, a third word with letters is a mistake in the name.
+        subject = subject._replace(message=subject.message.rsplit(maxsplit=1)[0])
     if own is None or nonce not in (None, own[0]):
         task = PuzzleTask.to_verify(subject, wanted)
+        if nonce is None and subject.preset.name == "plain":
+            return _verify_finished(task, claimed)
         return _verify_nonce(task, _typed_or_embedded_nonce(subject, nonce), claimed)
     if subject.is_stamp:
         return _verify_stamp(subject, claimed, wanted)
@@ -147,12 +148,17 @@ def _verify_nonce(task: PuzzleTask, typed: str, claimed: str | None) -> ProofVer
         report.text = task.question.text(proof)
     if report.text is None and proof is not proofs[0]:
         report.text = proof.puzzle.preimage(proof.nonce).decode(errors="replace")
-    if warning := ambiguity_warning(typed, proof, proofs, is_valid=report.valid):
+    if warning := ambiguity_warning(typed, task.puzzle.nonce, proof, proofs, is_valid=report.valid):
         warn(warning)
-    whole = None if report.valid else within_message(typed, task.question)
-    if whole is not None and ProofVerdict.of(task, whole, claimed).report.valid:
+    preset, message, _ = task.question.subject
+    may_be_finished = not report.valid and preset.name == "plain" and typed.encode() in message
+    if may_be_finished and _verify_finished(task, claimed).report.valid:
         warn(_HAS_NONCE)
     return verdict
+
+
+def _verify_finished(task: PuzzleTask, claimed: str | None) -> ProofVerdict:
+    return ProofVerdict.of(task, as_written("", task.puzzle), claimed)
 
 
 def _verify_block(
