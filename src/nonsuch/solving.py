@@ -136,9 +136,14 @@ def solve(
     highest hash rate; the nonce may then exceed 2**53.
     `hash` is a name such as "sha1" or "scrypt:n=1024", or a function from bytes to bytes.
 
+    **The message.** `file` is read as text, without its last line end; `binary=True` keeps its
+    bytes. With `hex=True`, the file or the message has hex digits. A `template` is a text with
+    `{nonce}` in it, or "-" for the text of the file.
+
     **What searches.** `threads` defaults to the processors that this process may use. `engine` is a
     name as for `--engine`, or your own executor or Dask client, which stays open. `device` chooses
     a GPU. With `pool="HOST:PORT"` a pool searches, with `token` and `tls` as for `submit`.
+    `insecure=True` allows a Dask cluster on another machine without encryption.
 
     **A long search.** `progress=True` shows a bar, and a function is called some ten times a
     second. `halt.set()`, from any thread, raises `SearchStopped`; after `timeout` seconds the call
@@ -223,6 +228,15 @@ async def solve_async(
     **options: Unpack[SolveOptions],
 ) -> Proof | list[Proof]:
     """`nonsuch.solve`, awaited. Cancelling the task stops the search.
+
+    The arguments are those of `solve`:
+
+    - the question: `subject`, `file`, `hex`, `binary`, `template`, `preset` and `hash`;
+    - the target: `zeros`, `zero_bits`, `bits`, `target`, `difficulty`, `begins`, `ends`, `least`
+      or `equals`;
+    - the nonces: `start`, `upto`, `count`, `highest` and `fastest`;
+    - what searches: `threads`, `engine`, `device`, `insecure`, `pool`, `token` and `tls`;
+    - a long search: `timeout`, `halt`, `checkpoint` and `progress`.
 
     A function for `progress` is called in the event loop.
 

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import doctest
 import inspect
+import re
+from operator import attrgetter
 
 import pytest
 
 import nonsuch
+from nonsuch.networks.pool.submitting.client import JobOptions
 
 WITHOUT_DOCSTRING = {"Goal", "NonceEncoding", "PRESETS"}
 """Two unions and a mapping: Python keeps no docstring for them."""
@@ -48,3 +51,18 @@ def test_a_public_name_has_an_example_with_its_result(name: str) -> None:
 def test_an_example_gives_what_it_shows(name: str) -> None:
     test = doctest.DocTestParser().get_doctest(docstring(name), {"nonsuch": nonsuch}, name, None, 0)
     assert doctest.DocTestRunner(verbose=False).run(test).failed == 0
+
+
+FUNCTIONS = [
+    name + end for name in ("solve", "first", "search", "submit") for end in ("", "_async")
+]
+
+
+@pytest.mark.parametrize("name", [*FUNCTIONS, "Client.submit", "LocalPool.submit"])
+def test_help_names_each_argument(name: str) -> None:
+    function = attrgetter(name)(nonsuch)
+    arguments = set(inspect.signature(function).parameters)
+    if "options" in arguments:
+        arguments |= JobOptions.__optional_keys__
+    named = re.findall(r"`(\w+)[`=.]", inspect.getdoc(function))
+    assert arguments - {"self", "options", *named} == set()

@@ -48,6 +48,8 @@ async def search_async(
 ) -> Outcome:
     """`nonsuch.search`, awaited. Cancelling the task halts the search.
 
+    `puzzle`, `nonces`, `goal`, `preset`, `hash` and `threads` are as in `search`.
+
     `progress` is True for a bar, or a plain function, which is called in the event loop. What it
     raises ends the search, and is passed on.
 
@@ -157,6 +159,9 @@ async def first_async(
     progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof | None:
     """`nonsuch.first`, awaited: the first nonce in [start, stop) that the target admits.
+
+    `subject`, `target`, `start`, `stop`, `preset`, `hash` and `threads` are as in `first`. A
+    function for `progress` is called in the event loop.
 
     >>> import asyncio
     >>> asyncio.run(nonsuch.first_async("hello", nonsuch.Target.from_zero_digits(4))).nonce

@@ -28,8 +28,11 @@ def first(
 ) -> Proof | None:
     """The first nonce in [start, stop) whose hash the target admits, or None if no nonce has one.
 
-    It is the first however many threads search. `target` defaults to that of the preset, `start`
-    to its first nonce (0, but 1 for "peer"), and `stop` to the end of the nonce field.
+    `subject` is a `Puzzle`, or a message that becomes the puzzle of `preset`. `hash` replaces its
+    function, as with `solve`. `target` defaults to that of the preset, `start` to its first nonce
+    (0, but 1 for "peer"), and `stop` to the end of the nonce field.
+
+    `threads` defaults to the processors that this process may use, and never changes the answer.
     The bar of `progress=True` fills with the expected work, `target.work`; a search may need more.
 
     Raises `LocalError` for a range that does not fit the nonce field.

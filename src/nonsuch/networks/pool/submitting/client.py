@@ -193,6 +193,11 @@ class Client:
     ) -> Job[Proof] | Job[list[Proof]]:
         """Give the pool a job, without waiting. The options that ask it are those of `solve`.
 
+        `subject` is a message or a `Puzzle`; `template`, `preset` and `hash` also say what is
+        hashed. The target is one of `zeros`, `zero_bits`, `bits`, `target`, `difficulty`, `begins`,
+        `ends`, `least` and `equals`. `start`, `upto`, `count`, `highest` and `fastest` choose the
+        nonces.
+
         Of your own jobs, those with the highest `priority` run. With `detach=True`, the call waits
         until the pool has the job on disk, and the job goes on when the client closes. A job with
         an id of your own, `job`, is detached too. The same call later gives the same job, also if
