@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 
-import msgspec
 import pytest
 
 from nonsuch.networks.pool import facts
@@ -53,7 +52,7 @@ FORM = PuzzleForm.of(PUZZLE)
 TARGET = Target.from_work(100)
 FIRST = next(nonce for nonce in range(10_000) if TARGET.admits(PUZZLE.prove(nonce).rank))
 
-LOWEST_WISH = Submit("job", FORM, 10, 999)
+LOWEST_WISH = Submit("job", FORM, 10, 999, again=True)
 FIRST_WISH = Submit("job", FORM, 0, 9999, TARGET.value.to_bytes(32, "big"))
 
 STATUS = Status("job", 5, 990, 10.0, 1, 0.5, nonce=12)
@@ -131,11 +130,11 @@ def test_a_job_is_submitted_watched_and_answered() -> None:
 
 def test_a_wish_that_nobody_answers_is_said_again_on_a_new_connection() -> None:
     bench = connected()
-    for peer, wish in ((1, LOWEST_WISH), (2, msgspec.structs.replace(LOWEST_WISH, again=True))):
+    for peer in (1, 2):
         assert bench.ticks() == [Close(peer, "no answer for 8 s")]
         bench.happens(Disconnected(peer, "no answer for 8 s"))
         assert bench.ticks() == [Dial()]
-        assert bench.connects(peer + 1)[-1] == Send(peer + 1, wish)
+        assert bench.connects(peer + 1)[-1] == Send(peer + 1, LOWEST_WISH)
         bench.hears(STATUS, peer + 1)
 
 

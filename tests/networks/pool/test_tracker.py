@@ -184,6 +184,17 @@ def test_a_job_does_not_start_if_its_withdrawal_has_overtaken_it():
     assert old.waits_for("job")[0].cause == "cancelled"
 
 
+def test_a_later_program_does_not_start_a_cancelled_job_with_an_id_of_its_own():
+    network, job = pool_of(0), msgspec.structs.replace(submit(10**9), detached=True)
+    first, second = User(network, "anna"), User(network, "her next program", person="anna")
+    first.asks(job)
+    network.world.run_until(lambda: open_jobs(network), 10)
+    first.asks(Withdraw("job"))
+    first.waits_for("job")
+    second.asks(job)
+    assert second.waits_for("job")[0].cause == "cancelled"
+
+
 @pytest.mark.parametrize(
     ("limits", "room"),
     [({"jobs_per_client_max": 5}, 5), ({"jobs_max": 10}, 9), ({"job_bytes_max": 12_000}, 3)],
@@ -253,7 +264,8 @@ def test_neither_requests_nor_their_replies_fill_a_buffer(size, count):
         isinstance(effect, Send) and isinstance(effect.message, Submit) for effect in effects
     )
     assert 2 < sent < WRITE_BYTES_MAX / 2 / (size + 9 * count + 500)
-    assert Send(1, jobs[sent]) in core.handle(Received(1, Answer("0", None, 9, 1.0)), 0.0)
+    following = msgspec.structs.replace(jobs[sent], again=True)
+    assert Send(1, following) in core.handle(Received(1, Answer("0", None, 9, 1.0)), 0.0)
 
 
 def test_each_client_gets_some_reports_in_a_round_but_not_too_many(monkeypatch):

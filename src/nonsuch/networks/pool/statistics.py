@@ -36,6 +36,11 @@ class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
     that user has asked. Of a job that is `gone`, the pool has only the id and the state.
 
     `leases`, `returned` and `audits` count its shards, and `watchers` its clients.
+
+    >>> with nonsuch.LocalPool(1) as pool:
+    ...     proof = pool.submit("hello", zeros=4).result()
+    ...     [(row.text, row.state, row.nonce) for row in pool.own_jobs()]
+    [('hello', 'finished', 60067)]
     """
 
     job: str
