@@ -198,7 +198,7 @@ def solve(
     with contextlib.ExitStack() as stack:
         saver = None
         if checkpoint is not None:
-            saver, series = _open_checkpoint(checkpoint, question, wanted, subject)
+            saver, series = _open_checkpoint(checkpoint, question, wanted, subject, fastest)
             stack.enter_context(saver)
         workers = stack.enter_context(_open_workers(engine, threads, device, insecure=insecure))
         rehashes = workers.engine is not None
@@ -381,12 +381,15 @@ def _open_workers(
 
 
 def _open_checkpoint(
-    file: File, question: Question, count: int, subject: Input
+    file: File, question: Question, count: int, subject: Input, is_fastest: bool
 ) -> tuple[Checkpointer, Series]:
-    from nonsuch.live.checkpoints import Checkpoint, key_of
+    from nonsuch.live.checkpoints import Checkpoint, key_of, with_saved_range
     from nonsuch.search.checkpointing import Checkpointer
 
-    key = key_of(question, count, as_bytes(subject) if question.subject.is_stamp else b"")
-    checkpoint = Checkpoint(_validate_path(file, "checkpoint"), question, key)
+    path = _validate_path(file, "checkpoint")
+    stamp = as_bytes(subject) if question.subject.is_stamp else b""
+    if is_fastest:
+        question = with_saved_range(question, count, stamp, path)
+    checkpoint = Checkpoint(path, question, key_of(question, count, stamp))
     series = Series(checkpoint.question, count)
     return Checkpointer(series, checkpoint), series

@@ -1,11 +1,15 @@
 """`--fastest`: its range, its errors, and a saved search."""
 
 import json
+import shutil
+from pathlib import Path
 
 import pytest
 
 import nonsuch
+from nonsuch.live.checkpoints import read_search
 from tests.helpers.ports import free_port
+from tests.live.test_checkpoints import DATA
 
 TEXT = "x" * 53
 
@@ -49,3 +53,19 @@ def test_a_saved_search_keeps_its_start(run, tmp_path):
     assert run(*usual, "--fastest").code == 124
     assert run(*usual).code == 2
     assert json.loads(run("solve", "--resume", file, *briefly).output)["range"][0] == 10**11
+
+
+def test_a_search_that_0_5_0_has_saved_keeps_its_range_and_its_progress(run, tmp_path):
+    """That release began this Nostr event at 10**13. Today's range ends below 2**32."""
+    file = shutil.copy(DATA / "search-fastest.search", tmp_path)
+    saved = read_search(Path(file))
+    event, done = saved.search.command.message, saved.position.next_nonce
+    assert done > 10**13
+    answer = run("solve", "--resume", file, "--timeout", "0", "--threads", "1")
+    assert (answer.code, "range    10,000,000,000,000 to " in answer.errors) == (124, True)
+    options = {"preset": "nostr", "zero_bits": 40, "checkpoint": file, "timeout": 0}
+    with pytest.raises(nonsuch.SearchTimeout) as stopped:
+        nonsuch.solve(event, fastest=True, **options)
+    assert stopped.value.next_nonce >= done
+    with pytest.raises(nonsuch.LocalError, match="has the search for another question"):
+        nonsuch.solve(event, **options)

@@ -18,7 +18,14 @@ from typing import NamedTuple
 from nonsuch import LocalError
 from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions, TypedQuestion
 from nonsuch.cli.terminal import errors, printable
-from nonsuch.live.checkpoints import Checkpoint, Command, SavedSearch, key_of, read_search
+from nonsuch.live.checkpoints import (
+    Checkpoint,
+    Command,
+    SavedSearch,
+    key_of,
+    read_search,
+    with_saved_range,
+)
 from nonsuch.support.system import quoting
 from nonsuch.support.system.durable_files import state_folder
 from nonsuch.support.text.formatting import format_duration, plural
@@ -77,6 +84,9 @@ def open_search(file: Path, typed: TypedQuestion, task: PuzzleTask) -> OpenSearc
     goal = {name: value for name, value in wanted._asdict().items() if value is not None}
     function = None if subject.function is None else str(subject.function)
     command = Command(subject.message, subject.preset.name, function, goal, start, upto, count)
+    if wanted.fastest:
+        question = with_saved_range(task.question, count or 1, subject.message, file)
+        task = task._replace(question=question)
     checkpoint = Checkpoint(file, task.question, _question_key(typed, task), command)
     return OpenSearch(typed, task._replace(question=checkpoint.question), checkpoint)
 

@@ -31,6 +31,7 @@ from nonsuch.search.proof_series import SavedProgress, Series
 from nonsuch.support.system.files import remove
 from nonsuch.support.system.locks import claimed, open_locked
 from nonsuch.support.system.quoting import quote
+from nonsuch.work.nonce import digits_of
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question
 from nonsuch.work.templates import form_of
@@ -106,6 +107,18 @@ def key_of(question: Question, count: int, stamp: bytes = b"") -> str:
     words = " ".join([function, form_of(encoding), order, *map(str, numbers)]).encode()
     parts = (stamp if subject.is_stamp else puzzle.prefix, puzzle.suffix, *samples, words)
     return hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in parts)).hexdigest()
+
+
+def with_saved_range(question: Question, count: int, stamp: bytes, path: Path) -> Question:
+    """A question for any proof, with the range that it has in this file, if it is there.
+
+    `fastest` has chosen other ranges in 0.5.0: from 0 or the first nonce of a length, to the end.
+    """
+    encoding, saved = question.puzzle.nonce, read_search(path)
+    if saved is None or (digits := digits_of(encoding)) is None:
+        return question
+    earlier = (question._replace(nonces=range(n, encoding.count)) for n in (0, *digits.stops))
+    return next((one for one in earlier if key_of(one, count, stamp) == saved.search.key), question)
 
 
 def read_search(path: Path) -> SavedSearch | None:
