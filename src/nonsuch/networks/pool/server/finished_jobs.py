@@ -8,10 +8,10 @@ job was cancelled. It forgets these ids by the same rule.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+import heapq
+from bisect import bisect_left, insort
 from collections import Counter, OrderedDict
 from collections.abc import Iterator
-from itertools import chain
 
 from msgspec.structs import replace
 
@@ -37,19 +37,27 @@ class Holdings:
     def __init__(self) -> None:
         # A `dict` is slow to give its first entry after many were deleted.
         self.jobs: dict[str, OrderedDict[str, int]] = {}
+        self._by_order: dict[str, list[tuple[int, str]]] = {}
         self._room = Counter[str]()
         self.count = self.room = 0
 
-    def add(self, user: str, job: str, room: int = 1) -> None:
-        """Add an id that is not held yet."""
+    def add(self, user: str, job: str, order: int, room: int = 1) -> None:
+        """Add an id that is not held yet. `order` is that of its job."""
+        insort(self._by_order.setdefault(user, []), (order, job))
         self.jobs.setdefault(user, OrderedDict())[job] = room
         self._change(user, 1, room)
 
-    def remove(self, user: str, job: str) -> None:
+    def remove(self, user: str, job: str, order: int) -> None:
         """Remove an id that is held."""
+        del self._by_order[user][bisect_left(self._by_order[user], (order, job))]
         self._change(user, -1, -self.jobs[user].pop(job))
         if not self.jobs[user]:
-            del self.jobs[user], self._room[user]
+            del self.jobs[user], self._by_order[user], self._room[user]
+
+    def after(self, user: str, order: int) -> Iterator[tuple[int, str]]:
+        """The orders and ids of this user's later jobs, ascending: O(log n) for the first."""
+        jobs = self._by_order.get(user, [])
+        return (jobs[index] for index in range(bisect_left(jobs, (order + 1, "")), len(jobs)))
 
     def _change(self, user: str, count: int, room: int) -> None:
         self.count += count
@@ -99,14 +107,16 @@ class FinishedJobs:
         self._fetched_bytes += closed.size * closed.fetched
         # An answer takes the larger of its parts of the two limits, here times their product.
         room = max(closed.size * settings.finished_max, settings.job_bytes_max)
-        (self._fetched if closed.fetched else self._unfetched).add(closed.opened.user, job, room)
+        holdings = self._fetched if closed.fetched else self._unfetched
+        holdings.add(closed.opened.user, job, order, room)
 
     def _remove(self, job: str) -> tuple[JobClosed, int]:
-        closed = self.kept.pop(job)
+        closed, order = self.kept.pop(job), self._orders.pop(job)
         self._bytes -= closed.size
         self._fetched_bytes -= closed.size * closed.fetched
-        (self._fetched if closed.fetched else self._unfetched).remove(closed.opened.user, job)
-        return closed, self._orders.pop(job)
+        holdings = self._fetched if closed.fetched else self._unfetched
+        holdings.remove(closed.opened.user, job, order)
+        return closed, order
 
     def mark_fetched(self, job: str, person: str) -> None:
         """This person has read the answer. That counts only for the job's owner."""
@@ -118,12 +128,10 @@ class FinishedJobs:
     def of_user(
         self, user: str, after: int = 0, *, only_unfetched: bool
     ) -> Iterator[tuple[int, JobClosed | JobGone]]:
-        """This user's jobs by their order, and with it: O(n) of these jobs."""
+        """This user's jobs by their order, and with it."""
         kinds = [self._unfetched] + ([] if only_unfetched else [self._fetched, self._gone])
-        order_of = self._orders.__getitem__
-        jobs = sorted(chain(*(kind.jobs.get(user, ()) for kind in kinds)), key=order_of)
-        for job in jobs[bisect_right(jobs, after, key=order_of) :]:
-            yield order_of(job), self.kept.get(job) or self.gone[job]
+        for order, job in heapq.merge(*(kind.after(user, after) for kind in kinds)):
+            yield order, self.kept.get(job) or self.gone[job]
 
     def mark_gone(self, gone: JobGone, order: int) -> None:
         """Replace all records of a job by this one."""
@@ -133,15 +141,14 @@ class FinishedJobs:
     def remember(self, gone: JobGone, order: int) -> None:
         """Remember an id that is in the journal."""
         self.gone[gone.job], self._orders[gone.job] = gone, order
-        self._gone.add(gone.user, gone.job)
+        self._gone.add(gone.user, gone.job, order)
         if len(self.gone) > GONE_MAX:
             self.forget(self._gone.oldest_of_largest())
 
     def forget(self, job: str) -> None:
         """Forget that this job is gone, if it is."""
         if gone := self.gone.pop(job, None):
-            self._gone.remove(gone.user, job)
-            del self._orders[job]
+            self._gone.remove(gone.user, job, self._orders.pop(job))
             self._pool.replace(JOB_SUBJECT + job, None)
 
     def check_invariants(self) -> None:
