@@ -369,3 +369,10 @@ def test_a_finished_text_needs_no_nonce(run):
     assert (answer.code, "without --nonce" in answer.facts["note"]) == (1, True)
     assert check_hash(run, "a 1 b", "a 1 b")["nonce"] is None
     assert "line end" in run("verify", "a1", "--hash", sha256("a1\n")).facts["cause"]
+
+
+@pytest.mark.parametrize("nonce", ["3e10", "00e1", "12E4", "ab+/cQ==", "a-b_c", "é"])
+def test_a_nonce_with_letters_counts_as_it_is_written(run, nonce):
+    claimed = hashlib.sha256(f"hello{nonce}".encode()).hexdigest()
+    assert run("verify", "hello", "--nonce", nonce, "--hash", claimed).code == 0
+    assert run("verify", "hallo", "--nonce", nonce, "--hash", claimed).code == 1

@@ -21,6 +21,9 @@ from nonsuch.work.templates import form_of
 NUMBER_MAX = 2**800
 """The 200 hex digits that a number may have. A power could be too long for Python to write it."""
 
+_TWO_READINGS = "0[0-9]+|[0-9]+[eE][0-9]+"
+"""A number that may also stand in the text as it is: `0012`, or the hex digits `3e10`."""
+
 _ESCAPE = r"\\(x[0-9a-f]{2}|[\\'tnr])"
 """What `format_characters` writes for a character that cannot be seen."""
 
@@ -56,10 +59,11 @@ def possible_proofs(typed: str, question: Question) -> list[Proof]:
     # The other networks send a nonce as a number, so they never hash letters or leading zeros.
     is_text = preset.name == "plain" or preset is TEMPLATE or preset.document is not None
     digits = typed.strip() if is_text and puzzle.nonce == Decimal() else ""
-    if re.fullmatch("[0-9A-Za-z]+", digits) and whole_numeral(digits) is None:
+    is_word = digits.isprintable() and "\\" not in digits and any(map(str.isalpha, digits))
+    if (is_word or digits.isdecimal()) and whole_numeral(digits) is None:
         return [as_written(digits, puzzle)]
-    padded = [as_written(digits, puzzle)] if re.fullmatch("0[0-9]+", digits) else []
-    return [_number_proof(typed, puzzle), *padded]
+    written = [as_written(digits, puzzle)] if re.fullmatch(_TWO_READINGS, digits) else []
+    return [_number_proof(typed, puzzle), *written]
 
 
 def as_written(text: str, puzzle: Puzzle) -> Proof:
