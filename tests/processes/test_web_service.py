@@ -1,11 +1,13 @@
 """`web_service.py` and `Client(user=…)`: a pool is the only database of a service."""
 
 import json
+import random
 import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
+from functools import partial
 from hashlib import sha256
 from itertools import count
 
@@ -169,3 +171,40 @@ def test_a_job_that_has_ended_shows_that_at_once():
             assert [(job.state, job.progress) for job in again] == [("finished", job.progress)] * 2
         (row,) = pool.own_jobs()
         assert (type(row), row.state, row.found) == (nonsuch.JobStatistics, "finished", 3)
+
+
+@pytest.mark.parametrize("zeros", [1, 14])
+def test_threads_that_name_one_job_at_once_all_learn_the_truth(zeros):
+    """A service's requests for an order run side by side, on one client."""
+
+    def call(name, verb):
+        with suppress(nonsuch.UnknownJob) if verb != "put" else nullcontext():
+            try:
+                job = pool.submit("a", zeros=zeros, job=name) if verb == "put" else pool.job(name)
+            except nonsuch.JobCancelled:
+                return "cancelled"
+            if verb == "delete":
+                assert job.cancel() == (job.state == "cancelled")
+                assert job.done()
+            return job.state
+        return "unknown"
+
+    rng, seen = random.Random(1), {}
+    with nonsuch.LocalPool(1, threads=1) as pool, ThreadPoolExecutor(6) as threads:
+        for name in map(str, range(150)):
+            verbs = rng.sample(["put", "get", "delete"] * 2, 6)
+            seen[name] = set(threads.map(partial(call, name), verbs))
+            last = call(name, "delete")
+            assert last in ("finished", "cancelled")
+            assert seen[name] <= {"unknown", "queued", "running", last}
+            assert set(threads.map(partial(call, name), verbs)) == {last}
+            seen[name] = last
+        assert {row.job: row.state for row in pool.own_jobs()} == seen
+
+
+def test_a_job_without_a_proof_has_one_state():
+    with nonsuch.LocalPool(1, threads=1) as pool:
+        for proofs, state in ((None, "failed"), (2, "finished")):
+            pool.submit("a", zeros=9, upto=99, count=proofs, job=state).exception()
+            assert pool.job(state).state == state
+        assert [row.state for row in pool.own_jobs()] == ["failed", "finished"]

@@ -30,7 +30,7 @@ def one_job(request: Request) -> JSONResponse:
     if request.method == "DELETE":
         job.cancel()
     state, now = job.state, job.progress
-    nonce = str(job.result().nonce) if state == "finished" else None  # JavaScript rounds numbers.
+    nonce = str(now.best.nonce) if state == "finished" and now.best else None  # As text: 64 bits.
     work = {"hashes": now.hashes, "expected": now.expected}
     return JSONResponse({"job": name, "state": state, "nonce": nonce, **work})
 

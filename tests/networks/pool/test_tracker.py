@@ -382,3 +382,15 @@ def test_each_job_ends_once_and_exactly_whatever_happens(seed):
         else:
             assert (job in withdrawn, end.cause) == (True, "cancelled")
     assert network.statistics.jobs == 0
+
+
+def test_the_late_refusal_of_a_withdrawal_does_not_repeat_the_next_request():
+    """The answer has overtaken the withdrawal. A second description would get no answer."""
+    core, watch = JobTracker(Hello("client"), random.Random(1)), Watch("job", describe=True)
+    events = (
+        *(Started(), Connected(1, "pool"), Received(1, Welcome(1.0))),
+        *(Received(LOCAL, Withdraw("job")), Received(1, Answer("job", 7, 9, 1.0))),
+        *(Received(LOCAL, watch), Received(1, Ended("job", "this job is already done", "done"))),
+    )
+    effects = [effect for event in events for effect in core.handle(event, 0.0)]
+    assert effects.count(Send(1, watch)) == 1

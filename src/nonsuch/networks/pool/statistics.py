@@ -72,7 +72,9 @@ class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def state(self) -> JobState | Literal["expired"]:
-        """A finished job has no `nonce` if none meets its target. An expired one has lost it."""
+        """As that of a `Job`, which has "failed" if no nonce meets its target."""
+        if self.finished and self.nonce is None and self.count == 1:
+            return "failed"
         return self.gone or job_state(
             finished=self.finished, paused=self.paused, queued=bool(self.why)
         )

@@ -86,7 +86,7 @@ def _main_columns(jobs: Sequence[JobStatistics]) -> Columns:
     return _nonempty_columns(
         {
             "job": [printable(job.job) for job in jobs],
-            "state": [job.state for job in jobs],
+            "state": ["finished" if job.finished else job.state for job in jobs],
             "done": [*map(_format_progress, jobs)],
             # The seconds of a finished job say how long it took, not how old it is.
             "age": ["" if job.finished else format_age(job.seconds) for job in jobs],

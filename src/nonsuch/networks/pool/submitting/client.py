@@ -206,7 +206,12 @@ class Client:
         Raises `LocalError` for an invalid argument. A refusal of the pool is the job's exception.
         """
         ticket = _create_ticket(subject, count, job, options)
-        return cast("Job[Proof] | Job[list[Proof]]", self._submit_tickets([ticket])[0])
+        session = self._session
+        with contextlib.nullcontext() if job is None else session.turn(job):
+            (submitted,) = self._submit_tickets([ticket])
+        if job is not None:
+            session.wait_for_ended(submitted)
+        return cast("Job[Proof] | Job[list[Proof]]", submitted)
 
     @overload
     def map(
@@ -251,7 +256,6 @@ class Client:
             raise
         for ticket in tickets:
             ticket.accepted = None
-        session.wait_for_ended(job for job in jobs if job._ticket.is_detached)
         return jobs
 
     def job(self, job: str) -> Job[Proof]:
@@ -262,9 +266,10 @@ class Client:
         """
         watch = messages.Watch(validate_name(job, "a job's id", least=1), describe=True)
         session = self._session
-        found = cast("Job[object]", session.wait_for(session.request(watch)))
-        session.wait_for_ended([found])
-        return cast("Job[Proof]", found)
+        with session.turn(job):
+            found = cast("Job[Proof]", session.wait_for(session.request(watch)))
+        session.wait_for_ended(found)
+        return found
 
     # The pool.
 

@@ -57,6 +57,12 @@ class Requester(Protocol):
     def wait_for[T](self, reply: Future[T]) -> T:
         """Wait for the reply to a request."""
 
+    def turn(self, name: str) -> contextlib.AbstractContextManager[None]:
+        """Wait until no other thread asks about this id."""
+
+    def wait_for_ended[T](self, job: Job[T]) -> None:
+        """If the pool has ended a job, let its `state` show that."""
+
 
 @dataclass(slots=True, eq=False)
 class Ticket:
@@ -65,7 +71,7 @@ class Ticket:
     `status` is the pool's latest report, and `final` the progress at the answer. For a detached
     job, `accepted` is done when the pool has it, and None once its call has returned. `stamp` is
     the caller's own text of a stamp. `complete` is the call that completes the job, while that
-    waits in the thread for answers. A job `has_ended` once the pool has answered or cancelled it.
+    waits in the thread for answers. A job `has_ended` once the pool reports no more on it.
     """
 
     question: Question
@@ -293,9 +299,14 @@ class Job[T](Future[T]):
         if not ticket.is_detached:
             if ticket.final is None and not self.cancelled():
                 session.send(messages.Withdraw(self._id, final=True))
-        elif self.done() or not session.wait_for(session.request(messages.Withdraw(self._id))):
+        elif self.done() or not self._withdraw():
+            session.wait_for_ended(self)
             return self.cancelled()
         return super().cancel()
+
+    def _withdraw(self) -> object:
+        with self._session.turn(self._id):
+            return self._session.wait_for(self._session.request(messages.Withdraw(self._id)))
 
     def pause(self) -> bool:
         """Pause the job, also through a restart of the pool. Returns False if it has ended.

@@ -17,7 +17,7 @@ import ssl
 import threading
 import weakref
 from collections import deque
-from collections.abc import Callable, Iterable, MutableMapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, MutableMapping, Sequence
 from concurrent.futures import Future, InvalidStateError, wait
 from dataclasses import replace
 from functools import partial
@@ -119,6 +119,7 @@ class ClientSession:
         self._jobs: MutableMapping[str, Job[object]] = {}
         self._requests: dict[str, deque[tuple[_Local, Future[object]]]] = {}
         """What waits for the pool's reply, by job; a request for a report has no job."""
+        self._turns: dict[str, Future[object]] = {}
         self._inbox: deque[tuple[_Local, Future[object] | None]] = deque()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._ended: Future[object] = Future()
@@ -190,10 +191,28 @@ class ClientSession:
             why = f"{self._why_refused}, for {seconds:g} s; try again later, or with fewer jobs"
         raise error_of(self.pool, why, "later")
 
-    def wait_for_ended(self, jobs: Iterable[Job[object]]) -> None:
+    @contextlib.contextmanager
+    def turn(self, name: str) -> Iterator[None]:
+        """Wait until no other thread asks about this id: a reply names only the job.
+
+        If that thread finds no pool, all that wait fail with it.
+        """
+        own: Future[object] = Future()
+        while (earlier := self._turns.setdefault(name, own)) is not own:
+            self.wait_for(earlier)
+        try:
+            yield
+        except PoolUnavailable as error:
+            own.set_exception(error)
+            raise
+        finally:
+            del self._turns[name]
+            _set_future(own, None)
+
+    def wait_for_ended[T](self, job: Job[T]) -> None:
         """If the pool has ended a job, let its `state` show that. A callback cannot wait for it."""
-        if threading.current_thread() is not self._answers.thread:
-            wait([job for job in jobs if job._ticket.has_ended], ENDED_SECONDS_MAX)
+        if job._ticket.has_ended and threading.current_thread() is not self._answers.thread:
+            wait([job], ENDED_SECONDS_MAX)
 
     def keep_jobs(self, names: Iterable[str]) -> None:
         """The program has read these ids, of which some may be ours."""
@@ -412,16 +431,17 @@ class ClientSession:
         if job and job._ticket.status and ended.cause == "later":
             error = PoolUnavailable(f"{error}; job {ended.job} goes on when the pool is back")
             self.is_kept = True  # The program may fetch it with a new client.
-        if ended.cause in ("cancelled", "done", "expired"):
-            self._resolve_requests(ended.job, messages.Withdraw, ended.cause == "cancelled")
-            self._resolve_requests(ended.job, messages.Schedule, result=False)
-        if job and ended.cause == "cancelled" and not job._ticket.submit.again:
-            job._ticket.has_ended = True  # A call with the caller's own id returns this job.
-            self._resolve_requests(ended.job, messages.Submit, None)
-        self._end_job(ended.job, error)
+        self._end_job(ended.job, error, ended.cause)
 
-    def _end_job(self, name: str, error: LocalError) -> None:
-        job = self._jobs.pop(name, None)
+    def _end_job(self, name: str, error: LocalError, cause: str = "") -> None:
+        """Remove the job before a call returns: the next call may make one with the same id."""
+        if (job := self._jobs.pop(name, None)) is not None:
+            job._ticket.has_ended = True
+        if cause in ("cancelled", "done", "expired"):
+            self._resolve_requests(name, messages.Withdraw, cause == "cancelled")
+            self._resolve_requests(name, messages.Schedule, result=False)
+        if job and cause == "cancelled" and not job._ticket.submit.again:
+            self._resolve_requests(name, messages.Submit, None)  # Its own id gives this job.
         self._resolve_requests(name, object, error)
         if job is not None and not job.done():
             self._complete(job, lambda: error)
