@@ -20,7 +20,7 @@ class Progress:
     """The state of a search: nonces hashed, their total, the seconds so far, and the best proof.
 
     With a target, a search ends after `expected` hashes on average, so a bar shows `hashes` of
-    `expected`. That is None if the search has no target, or looks for one given hash.
+    `expected`. A search without a target, or for one given hash, has None there.
 
     All nonces before `next_nonce` are searched. A pool does not report that number.
 
