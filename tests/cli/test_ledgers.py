@@ -243,8 +243,8 @@ class Racer:
         said = Fragment(text.encode()), End()
         self._node.deliver([client, *(Received(self._peer, each) for each in said)])
         await self.log.until(lambda: self._ended() == ended)
-        # A node may hear that it has lost while its own claim still waits for the file.
-        await self.log.until(lambda: not self._owner._ledger.questions)
+        # A node may hear that it has lost while its own claim is posted, or waits for the file.
+        await self.log.until(lambda: not (self._owner._posted or self._owner._ledger.questions))
 
     def _ended(self) -> int:
         ends = facts.RaceWon | facts.RaceLost | facts.RaceStopped

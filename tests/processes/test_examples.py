@@ -136,7 +136,10 @@ def test_the_readme_s_line_with_tee_reaches_all_nodes(tmp_path: Path) -> None:
     (client,) = example.commands("echo ")
     with race_nodes(example):
         replies = subprocess.check_output(["bash", "-c", client], text=True, timeout=EVENT_SECONDS)
-        assert replies == "Transaction received. Processing POW..." * 3
+        received = replies.count("Transaction received. Processing POW...")
+        # On a busy machine, the race may be over before the last `nc` has started.
+        assert received >= 1
+        assert received + replies.count("The transaction came too late") == 3
 
 
 def test_three_peers_of_the_assignment_agree_on_a_block(tmp_path: Path) -> None:

@@ -119,6 +119,7 @@ def test_status_says_that_it_is_a_relay_and_that_jobs_belong_above(network: Netw
     place = f"127.0.0.1:{port}"
     relay = network.start("pool", "--port", str(port), "--upstream", network.address, "--json")
     relay.wait_for("pool reached")
+    relay.first("listening")  # It may reach its pool before that.
     assert _status(network, place).upstream_reached
     refused = run_here("submit", place, "hello", "--upto", "9999")
     assert refused.code == 2
