@@ -289,10 +289,9 @@ class Client:
 
     def _fetch_jobs(self, ask: messages.Ask) -> list[JobStatistics]:
         """If the pool restarts between two pages, it lists the first jobs again."""
-        pages = map(
-            self._keep_listed_jobs, report_pages(self._fetch_report, ask, self._session.pool)
-        )
-        return [*{job.job: job for page in pages for job in page.jobs_described}.values()]
+        pages = report_pages(self._fetch_report, ask, self._session.pool)
+        jobs = (job for page in map(self._keep_listed_jobs, pages) for job in page.jobs_described)
+        return [*{job.job: job for job in jobs}.values()]
 
     def statistics(self) -> PoolStatistics:
         """The state of the pool and its miners, as `nonsuch status` shows it."""
