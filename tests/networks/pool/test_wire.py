@@ -435,7 +435,8 @@ def test_the_longest_report_fits() -> None:
     client.says(Ask())
     (report,) = client.of(Report)
     statistics = msgspec.json.decode(report.statistics)
-    assert (len(statistics["jobs_described"]), statistics["more_after"]) == (25, 25)
+    last = table.pool.jobs[f"{name}0024"]
+    assert (len(statistics["jobs_described"]), statistics["more_after"]) == (25, last.order)
     assert decoded(encoded(report)) == [report]
 
 
