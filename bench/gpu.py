@@ -22,11 +22,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nonsuch.search.code_loader import CodeLoader
-from nonsuch.search.generators.layout import Field, width_at
 from nonsuch.search.generators.wgsl import Shape
 from nonsuch.search.gpu.webgpu import Adapter
 from nonsuch.search.gpus import SHAPE, Gpus, chosen_adapters, open_gpu
 from nonsuch.search.measure import CASES, search_rate
+from nonsuch.search.trace.fields import Field, width_at
 
 HASHCAT_MODE = "1420"
 HASHCAT_CASE = "plain"

@@ -40,13 +40,13 @@ from nonsuch.search.backends import (
 )
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.generators import jit
-from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob, job_address
 from nonsuch.search.generators.shaext import shaext_module
-from nonsuch.search.generators.trace import Layout
 from nonsuch.search.measure import CASES, Case, hashlib_loop, midstate_loop, search_rate
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace.fields import Field
+from nonsuch.search.trace.hashes.sha256 import SHA256
+from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.system import processors
 from nonsuch.work import presets
 from nonsuch.work.puzzle import Puzzle

@@ -22,10 +22,10 @@ from nonsuch.search.backends import (
     compiled_scan,
     host_processor,
 )
-from nonsuch.search.generators.layout import Field, radix_of
 from nonsuch.search.measure import CASES, Case
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace.fields import Field, radix_of
 from nonsuch.work.nonce import Versions
 
 _HEADER = CASES["bitcoin"].puzzle

@@ -35,7 +35,7 @@ FOR_DRAWING = {"starlette", "pydantic", "rich"}
 NOT_FOR_A_TINY_SEARCH = SLOW | {
     *("decimal", "json", "pickle", "shutil", "subprocess"),
     *(() if sys.platform == "win32" else ("ctypes",)),
-    *("nonsuch.search.generators", "nonsuch.search.gpus"),
+    *("nonsuch.search.trace", "nonsuch.search.gpus"),
 }
 
 FOR_COMMANDS = {"click", "datetime", "nonsuch.registry"}

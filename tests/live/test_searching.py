@@ -14,8 +14,8 @@ from nonsuch.live.search_effects import Searches
 from nonsuch.node import Advanced, Search, Searched
 from nonsuch.search.code_loader import general_code
 from nonsuch.search.engines.local import SEARCHES_MAX, ThreadSearches
-from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.halt import Halt
+from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Lowest, Shares
 from nonsuch.work.puzzle import Puzzle

@@ -56,7 +56,7 @@ def in_fork(work):
         pytest.param("nonsuch.search.searcher <module>", marks=pytest.mark.full),
         "llvmlite.binding.targets <module>",
         "llvmlite.binding.ffi __exit__",
-        pytest.param("nonsuch.search.generators.layout lane_table", marks=pytest.mark.full),
+        pytest.param("nonsuch.search.trace.fields lane_table", marks=pytest.mark.full),
     ],
 )
 def test_a_fork_gets_its_kernel_whatever_another_thread_was_doing(moment):

@@ -3,8 +3,8 @@
 import hashlib
 
 from nonsuch import Alphabet, Decimal, Hex, Puzzle, Raw
-from nonsuch.search.generators.hashes import ALGORITHMS, algorithm_of
-from nonsuch.search.generators.layout import require_digits
+from nonsuch.search.trace.fields import require_digits
+from nonsuch.search.trace.hashes import ALGORITHMS, algorithm_of
 from nonsuch.work.hashes import hash_names
 
 LACKING = {"ripemd160"}.difference(hash_names())

@@ -8,12 +8,12 @@ from nonsuch import Decimal, First, Halt, Hex, Lowest, Puzzle, Raw, Shares, Targ
 from nonsuch.search import backends
 from nonsuch.search.backends import available_backends, first_kernel
 from nonsuch.search.code_loader import general_code
-from nonsuch.search.generators import layout
-from nonsuch.search.generators.hashes import ALGORITHMS
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.generators.rehash_kernel import ExtremesCode
 from nonsuch.search.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace import fields
+from nonsuch.search.trace.fields import Field
+from nonsuch.search.trace.hashes import ALGORITHMS
 from nonsuch.work.shares import hashed_extremes
 from tests.search.conftest import LEVELS
 from tests.search.edges import NAMES, algorithm_named, digest_of, edges, nonces_of, present
@@ -80,7 +80,7 @@ def test_a_kernel_is_exact_at_every_edge(name):
 
 @pytest.mark.parametrize("name", ["sha256", "sha256d", "blake2b"])
 def test_one_kernel_serves_all_long_suffixes_in_parts_of_a_row(name, monkeypatch):
-    monkeypatch.setattr(layout, "SCAN_BLOCKS_MAX", 3_000)
+    monkeypatch.setattr(fields, "SCAN_BLOCKS_MAX", 3_000)
     # Another process may finish a calibration meanwhile, and that would change the back end.
     monkeypatch.setattr(backends._Trial, "cached", lambda _trial: None)
     general_code.load(algorithm_named(name))

@@ -9,7 +9,7 @@ import pytest
 
 from nonsuch.search import backends
 from nonsuch.search.generators import jit
-from nonsuch.search.generators.hashes import ALGORITHMS
+from nonsuch.search.trace.hashes import ALGORITHMS
 from nonsuch.support.system import processors
 from tests.search.crossing import cross_assembly
 from tests.search.test_backends import needs_compiler

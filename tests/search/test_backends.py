@@ -30,10 +30,10 @@ from nonsuch.search.backends import (
 from nonsuch.search.cache import CACHE_VARIABLE, cache_folder, read_cache, write_cache
 from nonsuch.search.code_loader import load_kernel
 from nonsuch.search.generators import jit
-from nonsuch.search.generators.hashes import ALGORITHMS
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.shaext import shaext_module
-from nonsuch.search.generators.trace import Layout
+from nonsuch.search.trace.hashes import ALGORITHMS
+from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.system import processors
 from tests.helpers.threads import finish_loading
 from tests.search.crossing import cross_assembly, cross_compile
@@ -334,7 +334,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 SCAN = """
 from nonsuch import presets
 from nonsuch.search.halt import Halt
-from nonsuch.search.generators.layout import Field
+from nonsuch.search.trace.fields import Field
 from nonsuch.search.scanners import KernelScanner
 puzzle = presets.plain(b"Your transaction data")
 for width, start in ((6, 100_000), (7, 1_000_000)):  # Each has code of its own.

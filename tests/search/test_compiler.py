@@ -14,10 +14,10 @@ from nonsuch.search import backends
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.code_loader import general_code
 from nonsuch.search.generators import jit
-from nonsuch.search.generators.hashes import ALGORITHMS
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import GeneralScanner
+from nonsuch.search.trace.fields import Field
+from nonsuch.search.trace.hashes import ALGORITHMS
 from tests.search.test_algorithms import OTHERS, expected, found
 from tests.search.test_backends import HEADER, needs_compiler, run_python
 from tests.search.test_streams import scanner_of

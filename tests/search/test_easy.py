@@ -29,11 +29,12 @@ from nonsuch import (
 from nonsuch.search import easy_target, searcher
 from nonsuch.search.backends import NO_FEATURES
 from nonsuch.search.code_loader import CODE_WORTH_NONCES, CodeLoader, general_code
-from nonsuch.search.generators import generic_kernel, word_tables
+from nonsuch.search.generators import generic_kernel
 from nonsuch.search.generators.generic_kernel import WIDE_NONCES_MIN
-from nonsuch.search.generators.hashes import algorithm_of
-from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.layout import Field, word_of
+from nonsuch.search.trace import word_tables
+from nonsuch.search.trace.fields import Field, word_of
+from nonsuch.search.trace.hashes import algorithm_of
+from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.work import hashes
 from tests.helpers.threads import finish_loading
 from tests.search.test_backends import needs_compiler

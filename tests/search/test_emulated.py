@@ -19,10 +19,7 @@ from nonsuch.extras.bitcoin.share_hash import share_module
 from nonsuch.search.backends import BACKENDS, Backend
 from nonsuch.search.code_loader import after_prefix
 from nonsuch.search.generators import jit
-from nonsuch.search.generators.endings import stems_of
 from nonsuch.search.generators.generic_kernel import general_module, wide_module
-from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.layout import Field, offset_of, word_of
 from nonsuch.search.generators.message_plan import Plans, packed
 from nonsuch.search.generators.rehash_kernel import ExtremesCode
 from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob
@@ -33,6 +30,9 @@ from nonsuch.search.generators.scrypt import (
     style_for,
     tables_size,
 )
+from nonsuch.search.trace.endings import stems_of
+from nonsuch.search.trace.fields import Field, offset_of, word_of
+from nonsuch.search.trace.hashes.sha256 import SHA256
 from tests.extras.bitcoin.test_sharehash import hashed, shares
 from tests.search.edges import NAMES, algorithm_named, edges, present
 from tests.search.emulators import MACHINES, MEMORY, Arm64, IceLake, Machine, Ryzen, Skylake

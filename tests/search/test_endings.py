@@ -8,13 +8,13 @@ from nonsuch import Alphabet, Decimal, First, Halt, Hex, Lowest, Puzzle, Raw, Sh
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search import backends
 from nonsuch.search.backends import BACKENDS, Calibration, Kernel, compiled_scan, host_processor
-from nonsuch.search.generators import endings
-from nonsuch.search.generators.endings import stems_of
 from nonsuch.search.generators.jit import Processor, calls_observed
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.scanner_choice import ScannerChoice
 from nonsuch.search.scanners import NO_LIMIT, StemScanner, hits_of
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace import endings
+from nonsuch.search.trace.endings import stems_of
+from nonsuch.search.trace.fields import Field
 
 TEXT = bytes(range(200))
 LONG = range(10**8, 10**9)

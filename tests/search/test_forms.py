@@ -11,11 +11,11 @@ import nonsuch
 from nonsuch import Alphabet, Decimal, First, Halt, Hex, Lowest, Puzzle, Shares, Target
 from nonsuch.search.backends import available_backends
 from nonsuch.search.code_loader import general_code
-from nonsuch.search.generators.hashes import algorithm_of
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.generators.rehash_kernel import ExtremesCode
 from nonsuch.search.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace.fields import Field
+from nonsuch.search.trace.hashes import algorithm_of
 from nonsuch.work.shares import hashed_extremes
 from tests.search.conftest import LEVELS
 from tests.search.forms import LIMIT, alphabet, borders, candidates, hexdigest_of

@@ -20,10 +20,10 @@ import nonsuch
 from nonsuch import First, Halt, LocalError, Lowest, Puzzle, Raw, Shares, Target, search
 from nonsuch.search import hash_workers as module
 from nonsuch.search import machine
-from nonsuch.search.generators import hashes
 from nonsuch.search.hash_workers import hashers
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.semaphore import FairSemaphore
+from nonsuch.search.trace import hashes
 from nonsuch.support.basics import once_log
 
 SCRYPT = "scrypt:n=1024,r=1"

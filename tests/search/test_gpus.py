@@ -37,13 +37,13 @@ from nonsuch.cli.commands import run
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.engines.factory import chosen_gpus, open_engine
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.gpu import process as gpuprocess
 from nonsuch.search.gpu import webgpu
 from nonsuch.search.gpu.buffers import JobSize
 from nonsuch.search.gpu.process import DriverFailed
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, choose_adapters, chosen_adapters, gpus_of
 from nonsuch.search.searcher import Searcher, search
+from nonsuch.search.trace.fields import Field
 from nonsuch.support.basics import once_log
 from nonsuch.work.goals import Goal
 from tests.helpers.needs import lacks

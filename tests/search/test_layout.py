@@ -5,9 +5,9 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.hashes import ALGORITHMS
-from nonsuch.search.generators.layout import ROW_WORDS, Field
-from nonsuch.search.generators.midstates import midstate
+from nonsuch.search.trace.fields import ROW_WORDS, Field
+from nonsuch.search.trace.hashes import ALGORITHMS
+from nonsuch.search.trace.midstates import midstate
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle

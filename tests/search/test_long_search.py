@@ -9,9 +9,9 @@ from nonsuch.errors import KernelUnavailable
 from nonsuch.search import searcher
 from nonsuch.search.backends import feature_groups, first_kernel
 from nonsuch.search.generators.jit import calls_observed
-from nonsuch.search.generators.layout import Field, word_of
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace.fields import Field, word_of
 from tests.helpers.threads import finish_loading
 
 NO_SHARES = Shares(Target(1))

@@ -13,10 +13,10 @@ from nonsuch import Halt, KernelUnavailable, LocalError, Mask, Puzzle, Shares, T
 from nonsuch.live.checkpoints import key_of
 from nonsuch.search import webassembly
 from nonsuch.search.backends import available_backends
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.generators.rehash_kernel import ExtremesCode
 from nonsuch.search.scanners import GeneralScanner
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace.fields import Field
 from nonsuch.work.questions import Subject
 from nonsuch.work.shares import hashed_extremes
 from tests.search.forms import LIMIT, candidates, mask

@@ -9,9 +9,9 @@ import pytest
 
 from nonsuch import First, Halt, Lowest, Puzzle, Shares, Target, presets
 from nonsuch.search.backends import Kernel, available_backends, compiled_scan, host_processor
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace.fields import Field
 from tests.search.test_searcher import NEVER, run
 
 TEXT = presets.plain(b"any format: 16 + 5 ..")

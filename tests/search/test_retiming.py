@@ -11,10 +11,10 @@ from nonsuch import Alphabet, Halt, Puzzle, Shares, Target, presets, search
 from nonsuch.search import backends, code_loader, scanner_choice
 from nonsuch.search.backends import Calibration
 from nonsuch.search.cache import CACHE_VARIABLE
-from nonsuch.search.generators.endings import stems_of
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.measure import Case, search_rate, serial_part
 from nonsuch.search.scanners import KernelScanner
+from nonsuch.search.trace.endings import stems_of
+from nonsuch.search.trace.fields import Field
 from tests.helpers.threads import finish_loading
 from tests.search.test_backends import needs_compiler
 from tests.search.test_streams import assert_exact

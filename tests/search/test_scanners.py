@@ -10,8 +10,6 @@ from hypothesis import strategies as st
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import NO_FEATURES, available_backends, compiled_scan, host_processor
 from nonsuch.search.code_loader import general_code
-from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import (
     NO_LIMIT,
@@ -21,6 +19,8 @@ from nonsuch.search.scanners import (
     Scanner,
     hits_of,
 )
+from nonsuch.search.trace.fields import Field
+from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle

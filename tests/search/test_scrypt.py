@@ -19,7 +19,6 @@ from nonsuch.search import machine, scanner_choice, searcher
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.generators import romix, scrypt, scrypt_loop
 from nonsuch.search.generators.jit import calls_observed
-from nonsuch.search.generators.layout import word_of
 from nonsuch.search.generators.scrypt import ScryptCode, tables_size
 from nonsuch.search.scrypt import (
     NONCE_BYTES_MAX,
@@ -28,6 +27,7 @@ from nonsuch.search.scrypt import (
     scrypt_code,
     tables_for,
 )
+from nonsuch.search.trace.fields import word_of
 from nonsuch.support.basics import once_log
 from nonsuch.support.system.memory_pages import Pages
 from nonsuch.work.hashes import hash_function

@@ -30,9 +30,9 @@ from nonsuch import (
 )
 from nonsuch.search import code_loader, scanner_choice
 from nonsuch.search.backends import NO_FEATURES
-from nonsuch.search.generators import layout
 from nonsuch.search.scanner_choice import SHORT_NONCES
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace import fields
 from nonsuch.support.basics import once_log
 from nonsuch.work.goals import Goal
 from tests.helpers.threads import finish_loading
@@ -400,7 +400,7 @@ def test_an_interpreter_waits_for_the_compiler_before_it_exits(monkeypatch) -> N
 def test_a_layout_without_a_kernel_is_searched_all_the_same(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(layout, "SUFFIX_BYTES_MAX", 550)
+    monkeypatch.setattr(fields, "SUFFIX_BYTES_MAX", 550)
     puzzle = Puzzle(b"b", Decimal(), b"z" * 551)
     target = Target.from_zero_digits(4)  # A search that ends at once asks for no kernel.
     with caplog.at_level(logging.WARNING, "nonsuch"):

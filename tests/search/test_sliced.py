@@ -7,8 +7,8 @@ import pytest
 
 from nonsuch import Alphabet, Decimal, Hex, Puzzle, Raw
 from nonsuch.search.backends import BACKENDS, FEATURES_VARIABLE
-from nonsuch.search.generators.hashes.keccak import KECCAK_FORMS
-from nonsuch.search.generators.layout import Field
+from nonsuch.search.trace.fields import Field
+from nonsuch.search.trace.hashes.keccak import KECCAK_FORMS
 from tests.search.conftest import LEVELS
 from tests.search.edges import digest_of
 from tests.search.test_streams import scanner_of

@@ -13,9 +13,9 @@ from nonsuch.search import backends, scanner_choice
 from nonsuch.search.backends import BACKENDS, Kernel, compiled_scan, host_processor
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.generators import jit
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace.fields import Field
 from tests.search.conftest import LEVELS
 from tests.search.crossing import cross_assembly
 from tests.search.edges import algorithm_named, present

@@ -7,10 +7,10 @@ import pytest
 from nonsuch import Puzzle, Raw, presets
 from nonsuch.search.backends import Kernel, compiled_scan, host_processor
 from nonsuch.search.generators import jit, sha_assembly
-from nonsuch.search.generators.layout import Field, word_of
-from nonsuch.search.generators.trace import Layout
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
+from nonsuch.search.trace.fields import Field, word_of
+from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.system import processors
 from tests.search.crossing import cross_compile
 

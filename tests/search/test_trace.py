@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from nonsuch.search.generators.graph import WORD_MASK, Graph, Kind, Operand, Reference, parity
-from nonsuch.search.generators.hashes import ALGORITHMS, PORTABLE
-from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS
-from nonsuch.search.generators.midstates import last_state, midstate
-from nonsuch.search.generators.trace import Layout
+from nonsuch.search.trace.graph import WORD_MASK, Graph, Kind, Operand, Reference, parity
+from nonsuch.search.trace.hashes import ALGORITHMS, PORTABLE
+from nonsuch.search.trace.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS
+from nonsuch.search.trace.layouts import Layout
+from nonsuch.search.trace.midstates import last_state, midstate
 from tests.search.edges import digest_of, present
 
 words = st.integers(0, WORD_MASK)

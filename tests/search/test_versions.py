@@ -16,10 +16,10 @@ from nonsuch.search.backends import (
     host_processor,
     shares_words,
 )
-from nonsuch.search.generators.layout import Field
-from nonsuch.search.generators.trace import Layout
 from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, KernelScanner, per_version
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace.fields import Field
+from nonsuch.search.trace.layouts import Layout
 from nonsuch.work.nonce import Versions
 from tests.search.conftest import LEVELS
 

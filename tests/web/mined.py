@@ -20,8 +20,8 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.submitting.requests import wait_for_answer
 from nonsuch.networks.pool.web.actions import job_for
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.search.generators.graph import WORD_BITS
 from nonsuch.search.searcher import search
+from nonsuch.search.trace.graph import WORD_BITS
 from nonsuch.web.mining.messages import BrowserTask
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.work.goals import Shares

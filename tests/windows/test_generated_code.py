@@ -16,11 +16,11 @@ import pytest
 from nonsuch import Puzzle, Shares, Target, presets
 from nonsuch.search import backends
 from nonsuch.search.generators import jit
-from nonsuch.search.generators.layout import Field
 from nonsuch.search.halt import Halt
 from nonsuch.search.measure import Case, code_name
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.trace.fields import Field
 from nonsuch.support.system import processors
 
 pytestmark = pytest.mark.skipif(

@@ -36,18 +36,18 @@ import msgspec
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.cache import read_cache, write_cache
 from nonsuch.search.generators import jit, keccak_avx2
-from nonsuch.search.generators.graph import WORD_BITS
-from nonsuch.search.generators.hashes.algorithm import Algorithm
-from nonsuch.search.generators.hashes.keccak import KECCAK_FORMS
-from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.lanes import is_short, lanes_module
-from nonsuch.search.generators.layout import BATCH_MAX
 from nonsuch.search.generators.scan_loop import BLOCKS_MAX, ScanJob
 from nonsuch.search.generators.sha_assembly import streams_module
 from nonsuch.search.generators.shaext import shaext_module
-from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.vector_assembly import LANES
-from nonsuch.search.generators.word_tables import DERIVED_COLUMNS_MAX, Words, aligned_words
+from nonsuch.search.trace.fields import BATCH_MAX
+from nonsuch.search.trace.graph import WORD_BITS
+from nonsuch.search.trace.hashes.algorithm import Algorithm
+from nonsuch.search.trace.hashes.keccak import KECCAK_FORMS
+from nonsuch.search.trace.hashes.sha256 import SHA256
+from nonsuch.search.trace.layouts import Layout
+from nonsuch.search.trace.word_tables import DERIVED_COLUMNS_MAX, Words, aligned_words
 from nonsuch.support.system import processors
 from nonsuch.support.system.clock import thread_ns
 from nonsuch.support.system.forks import free_in_forks

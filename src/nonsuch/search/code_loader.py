@@ -18,10 +18,10 @@ from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search import backends
 from nonsuch.search.backends import COMPILED_MAX, FEATURES_VARIABLE, Kernel
 from nonsuch.search.generators.generic_kernel import GeneralCode
-from nonsuch.search.generators.hashes.algorithm import Algorithm, State
-from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.midstates import midstate
-from nonsuch.search.generators.trace import Layout
+from nonsuch.search.trace.hashes.algorithm import Algorithm, State
+from nonsuch.search.trace.hashes.sha256 import SHA256
+from nonsuch.search.trace.layouts import Layout
+from nonsuch.search.trace.midstates import midstate
 from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.support.subprocesses.refused_threads import start_if_allowed
 from nonsuch.support.system.forks import free_in_forks

@@ -10,8 +10,8 @@ from __future__ import annotations
 import contextlib
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.endings import stems_of
-from nonsuch.search.generators.layout import Field, padded_end
+from nonsuch.search.trace.endings import stems_of
+from nonsuch.search.trace.fields import Field, padded_end
 from nonsuch.work.nonce import digits_of
 from nonsuch.work.questions import Question, expected_work
 

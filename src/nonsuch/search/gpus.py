@@ -28,15 +28,15 @@ from functools import cache, partial
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.code_loader import CodeLoader, after_prefix
 from nonsuch.search.generators.generic_kernel import GeneralCode
-from nonsuch.search.generators.graph import WORD_BITS
-from nonsuch.search.generators.hashes import PORTABLE
-from nonsuch.search.generators.layout import Field, radix_of, word_of
-from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.wgsl import FOUND_MAX, Shape, wgsl_source
 from nonsuch.search.gpu import buffers, webgpu
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import Scanner
+from nonsuch.search.trace.fields import Field, radix_of, word_of
+from nonsuch.search.trace.graph import WORD_BITS
+from nonsuch.search.trace.hashes import PORTABLE
+from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.system.forks import after_fork
 from nonsuch.work.puzzle import Puzzle
 

@@ -14,8 +14,8 @@ import functools
 from collections.abc import Sequence
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.rehash_kernel import ExtremesCode, PreparedPuzzle
+from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import Extremes, Rehash, hashed_extremes

@@ -30,7 +30,6 @@ from nonsuch.search.code_loader import (
 )
 from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.generators.scrypt import ScryptCode
-from nonsuch.search.generators.trace import Layout
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, gpus_serve
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly, is_worth_midstate, scaled_nonces, weight_of
@@ -45,6 +44,7 @@ from nonsuch.search.scanners import (
 )
 from nonsuch.search.scrypt import ScryptScanner, memory_for, scrypt_code, tables_for, tables_pay_off
 from nonsuch.search.segments import Segment, Segments, warn_of_slow_way
+from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.subprocesses.refused_threads import WORKER_FILES
 from nonsuch.support.system.open_files import count_with_files
 from nonsuch.work.nonce import NONCE_COUNT_MAX

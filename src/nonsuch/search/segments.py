@@ -13,11 +13,11 @@ from dataclasses import dataclass, replace
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.code_loader import CODE_WORTH_NONCES
-from nonsuch.search.generators.endings import Stems, stems_of
 from nonsuch.search.generators.generic_kernel import GeneralCode
-from nonsuch.search.generators.hashes import algorithm_of
-from nonsuch.search.generators.layout import Field, width_at
-from nonsuch.search.generators.trace import Layout
+from nonsuch.search.trace.endings import Stems, stems_of
+from nonsuch.search.trace.fields import Field, width_at
+from nonsuch.search.trace.hashes import algorithm_of
+from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.basics.once_log import log_once
 from nonsuch.work.puzzle import BLOCK_SIZE, Puzzle
 

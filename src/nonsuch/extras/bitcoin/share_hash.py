@@ -26,11 +26,11 @@ from collections.abc import Callable, Sequence
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import feature_groups, host_processor
 from nonsuch.search.generators import jit
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
-from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, SHA256
 from nonsuch.search.generators.llvm_text import vector_of
 from nonsuch.search.generators.shaext import VECTOR, block_code
 from nonsuch.search.generators.vector_ir import block_function, vector_declarations
+from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS
+from nonsuch.search.trace.hashes.sha256 import INITIAL_STATE, SHA256
 from nonsuch.support.system import processors
 from nonsuch.work.presets import BITCOIN_HEADER_SIZE
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE, sha256d

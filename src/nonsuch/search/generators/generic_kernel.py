@@ -30,11 +30,7 @@ from typing import ClassVar
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import feature_groups, host_processor
-from nonsuch.search.generators import jit, layout
-from nonsuch.search.generators.graph import Graph, Kind
-from nonsuch.search.generators.hashes import DOUBLE, algorithm_of
-from nonsuch.search.generators.hashes.algorithm import Algorithm, State
-from nonsuch.search.generators.hashes.sha256 import SHA256
+from nonsuch.search.generators import jit
 from nonsuch.search.generators.message_plan import (
     VECTOR_BITS,
     WIDE_VECTOR_BITS,
@@ -46,13 +42,18 @@ from nonsuch.search.generators.message_plan import (
     word_of_block,
 )
 from nonsuch.search.generators.shaext import sha_block_function
-from nonsuch.search.generators.trace import first_bytes, last_bytes
 from nonsuch.search.generators.vector_ir import (
     Vectors,
     block_function,
     vector_attributes,
     vector_declarations,
 )
+from nonsuch.search.trace import fields
+from nonsuch.search.trace.graph import Graph, Kind
+from nonsuch.search.trace.hashes import DOUBLE, algorithm_of
+from nonsuch.search.trace.hashes.algorithm import Algorithm, State
+from nonsuch.search.trace.hashes.sha256 import SHA256
+from nonsuch.search.trace.layouts import first_bytes, last_bytes
 from nonsuch.support.system import processors
 from nonsuch.work.nonce import Alphabet, Hex, Raw, digits_of
 from nonsuch.work.puzzle import Puzzle
@@ -108,7 +109,7 @@ class GeneralCode:
     @staticmethod
     def serving(puzzle: Puzzle) -> Algorithm | None:
         """The function whose code can hash this puzzle's messages; None if no code can."""
-        fits = digits_of(puzzle.nonce) is not None and len(puzzle.suffix) <= layout.SUFFIX_BYTES_MAX
+        fits = digits_of(puzzle.nonce) is not None and len(puzzle.suffix) <= fields.SUFFIX_BYTES_MAX
         return algorithm_of(puzzle) if fits else None
 
     def plans(self, puzzle: Puzzle) -> Plans:
@@ -141,7 +142,7 @@ class GeneralCode:
 
     def _agrees_with_hashlib(self, puzzle: Puzzle, nonces: range) -> bool:
         """Whether it finds the lower half of these nonces, as the library does."""
-        words = {nonce: layout.word_of(puzzle, puzzle.digest(nonce)) for nonce in nonces}
+        words = {nonce: fields.word_of(puzzle, puzzle.digest(nonce)) for nonce in nonces}
         limit = sorted(words.values())[len(nonces) // 2]
         lower, plans = [n for n in nonces if words[n] <= limit], self.plans(puzzle)
         return all(

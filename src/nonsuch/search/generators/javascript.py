@@ -13,11 +13,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from nonsuch.search.generators.c_expressions import expression
-from nonsuch.search.generators.graph import GraphNode, Kind, Operand, Reference
-from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.simd128 import KEPT_WORD, input_word
-from nonsuch.search.generators.trace import Layout, trace_block
+from nonsuch.search.trace.c_expressions import expression
+from nonsuch.search.trace.graph import GraphNode, Kind, Operand, Reference
+from nonsuch.search.trace.hashes.sha256 import SHA256
+from nonsuch.search.trace.layouts import Layout, trace_block
 
 STEP_NODES_MAX = 1_200
 """A block has some 1,000. Chromium optimises functions of up to 60 KiB of its byte code, which is

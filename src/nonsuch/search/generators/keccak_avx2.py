@@ -20,14 +20,14 @@ import functools
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from nonsuch.search.generators.graph import Graph, Kind, Operand, Word, is_varying
-from nonsuch.search.generators.hashes import keccak
-from nonsuch.search.generators.hashes.algorithm import WordBlock
 from nonsuch.search.generators.lanes import LaneScan
 from nonsuch.search.generators.llvm_text import Value, vector_of
 from nonsuch.search.generators.scan_loop import scan_module
-from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.vector_ir import Names, vector_attributes, vector_declarations
+from nonsuch.search.trace.graph import Graph, Kind, Operand, Word, is_varying
+from nonsuch.search.trace.hashes import keccak
+from nonsuch.search.trace.hashes.algorithm import WordBlock
+from nonsuch.search.trace.layouts import Layout
 
 BATCH = 16
 

@@ -21,7 +21,15 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
-from nonsuch.search.generators.graph import (
+from nonsuch.search.generators.scan_loop import ScanJob, loop_over_endings, scan_module
+from nonsuch.search.generators.stages import Frames, schedule
+from nonsuch.search.generators.vector_ir import (
+    Names,
+    Vectors,
+    vector_attributes,
+    vector_declarations,
+)
+from nonsuch.search.trace.graph import (
     WORD_BITS,
     WORD_SIZE,
     Graph,
@@ -31,17 +39,9 @@ from nonsuch.search.generators.graph import (
     Reference,
     is_varying,
 )
-from nonsuch.search.generators.hashes.sha256 import ROUNDS, SHA256
-from nonsuch.search.generators.scan_loop import ScanJob, loop_over_endings, scan_module
-from nonsuch.search.generators.stages import Frames, schedule
-from nonsuch.search.generators.trace import Layout
-from nonsuch.search.generators.vector_ir import (
-    Names,
-    Vectors,
-    vector_attributes,
-    vector_declarations,
-)
-from nonsuch.search.generators.word_tables import DERIVED_GROUP
+from nonsuch.search.trace.hashes.sha256 import ROUNDS, SHA256
+from nonsuch.search.trace.layouts import Layout
+from nonsuch.search.trace.word_tables import DERIVED_GROUP
 
 WRITTEN_OUT_MAX = 2
 """Up to this many blocks, SHA-256 is some percent faster without loops over its rounds."""

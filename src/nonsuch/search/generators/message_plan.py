@@ -16,13 +16,13 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from nonsuch.search.generators import layout
-from nonsuch.search.generators.graph import Kind, Word
-from nonsuch.search.generators.hashes import DOUBLE
-from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.llvm_text import Code, Value
-from nonsuch.search.generators.trace import digits_exchanged
 from nonsuch.search.generators.vector_ir import Names, Vectors
+from nonsuch.search.trace import fields
+from nonsuch.search.trace.graph import Kind, Word
+from nonsuch.search.trace.hashes import DOUBLE
+from nonsuch.search.trace.hashes.algorithm import Algorithm, State
+from nonsuch.search.trace.layouts import digits_exchanged
 from nonsuch.work.nonce import ENCODINGS_KEPT_MAX, WIDTH_MAX, text_count
 from nonsuch.work.puzzle import Puzzle
 
@@ -70,7 +70,7 @@ class Plans:
 
     def __init__(self, algorithm: Algorithm, puzzle: Puzzle, midstate: bytes) -> None:
         prefix, self._suffix, self._algorithm = puzzle.prefix, puzzle.suffix, algorithm
-        self.digits = digits = layout.require_digits(puzzle)
+        self.digits = digits = fields.require_digits(puzzle)
         self.table = digit_table(digits.classes)
         self._length = len(prefix) + len(self._suffix)
         first = len(prefix) % algorithm.block_size
@@ -78,7 +78,7 @@ class Plans:
             before := len(prefix) - first,
             first,
             digits.is_little,
-            layout.offset_of(puzzle),
+            fields.offset_of(puzzle),
             puzzle.hash in DOUBLE,
             -(puzzle.rank_order == "little"),
             -puzzle.backwards,
@@ -120,12 +120,12 @@ def digit_table(classes: tuple[bytes, ...]) -> bytes:
     count = 1
     while (
         count < len(classes)
-        and text_count(classes[:count]) < layout.ROW_NONCES_MIN
+        and text_count(classes[:count]) < fields.ROW_NONCES_MIN
         and (count + 1) * text_count(classes[: count + 1]) <= COLUMNS_SIZE_MAX
     ):
         count += 1
     row = text_count(classes[:count])
-    radix = layout.Radix(classes, row, row, count, (count, count))
+    radix = fields.Radix(classes, row, row, count, (count, count))
     listed = b"".join(chars.ljust(_CLASS_SIZE) + bytes([len(chars) - 1]) for chars in classes)
     columns = b"".join(radix.column(position, 1, row + LANES_MAX) for position in range(count))
     return (struct.pack("<2Q", row, count) + listed).ljust(_COLUMNS_AT) + columns

@@ -7,12 +7,12 @@ filled. Its caller counts the bytes.
 
 from __future__ import annotations
 
-from nonsuch.search.generators.graph import WORD_SIZE
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
-from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.llvm_text import Value
 from nonsuch.search.generators.romix import Lanes
 from nonsuch.search.generators.vector_ir import block_function, vector_declarations
+from nonsuch.search.trace.graph import WORD_SIZE
+from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS
+from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE
 
 _STATE_WORDS = DIGEST_SIZE // WORD_SIZE

@@ -21,8 +21,6 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from nonsuch.search.generators.generic_kernel import GeneralCode
-from nonsuch.search.generators.graph import WORD_SIZE, Graph, Kind
-from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.message_plan import (
     ANY_BASE,
     VECTOR_BITS,
@@ -30,6 +28,8 @@ from nonsuch.search.generators.message_plan import (
     Plans,
     in_rank_order,
 )
+from nonsuch.search.trace.graph import WORD_SIZE, Graph, Kind
+from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.work.puzzle import DIGEST_BITS, DIGEST_SIZE, Puzzle
 from nonsuch.work.shares import Extremes, hashed_extremes
 

@@ -27,10 +27,10 @@ import ctypes
 from collections.abc import Callable, Sequence
 from typing import ClassVar
 
-from nonsuch.search.generators.graph import WORD_SIZE
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, STATE_SIZE_MAX
-from nonsuch.search.generators.layout import ROW_WORDS, TABLE_WORDS
 from nonsuch.search.generators.llvm_text import Code
+from nonsuch.search.trace.fields import ROW_WORDS, TABLE_WORDS
+from nonsuch.search.trace.graph import WORD_SIZE
+from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS, STATE_SIZE_MAX
 from nonsuch.work.nonce import VERSION_COUNT
 
 FUNCTION_NAME = "scan"

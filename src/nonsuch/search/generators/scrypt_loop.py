@@ -9,9 +9,9 @@ from __future__ import annotations
 import ctypes
 from typing import ClassVar
 
-from nonsuch.search.generators.graph import WORD_MASK
 from nonsuch.search.generators.romix import Lanes
-from nonsuch.search.generators.trace import LOW_DIGITS
+from nonsuch.search.trace.graph import WORD_MASK
+from nonsuch.search.trace.layouts import LOW_DIGITS
 from nonsuch.work.puzzle import DIGEST_SIZE
 
 _BYTE_VALUES = 256
@@ -30,7 +30,7 @@ class Batches(ctypes.Structure):
     `text` has the `width` digits of the next nonce, the lowest first. For each of them, `zeros` has
     the first character, and `successors` a table from each character to the next. In a message, the
     lowest digit is the byte `lowest`, and each higher one is `direction` bytes further. The fields
-    from `word_start` to `offset` describe the leading word (`layout.word_of`).
+    from `word_start` to `offset` describe the leading word (`fields.word_of`).
     """
 
     _fields_: ClassVar = [(name, ctypes.c_uint64) for name in (*_NUMBERS, *_ADDRESSES)]

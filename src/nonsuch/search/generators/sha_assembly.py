@@ -41,11 +41,8 @@ import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from nonsuch.search.generators.graph import WORD_SIZE, Graph, Operand, is_varying
-from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE
 from nonsuch.search.generators.lanes import uniform_vectors
 from nonsuch.search.generators.scan_loop import scan_module
-from nonsuch.search.generators.trace import LOW_DIGITS, Layout
 from nonsuch.search.generators.vector_assembly import (
     LANES,
     VECTOR_SIZE,
@@ -55,6 +52,9 @@ from nonsuch.search.generators.vector_assembly import (
     Vector,
 )
 from nonsuch.search.generators.vector_ir import vector_attributes, vector_declarations
+from nonsuch.search.trace.graph import WORD_SIZE, Graph, Operand, is_varying
+from nonsuch.search.trace.hashes.sha256 import INITIAL_STATE
+from nonsuch.search.trace.layouts import LOW_DIGITS, Layout
 
 _XMM_SIZE = 16
 _STATE_SIZE = 2 * _XMM_SIZE

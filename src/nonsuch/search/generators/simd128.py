@@ -28,7 +28,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from nonsuch.search.generators.graph import (
+from nonsuch.search.trace.graph import (
     WORD_BITS,
     WORD_SIZE,
     Graph,
@@ -39,7 +39,7 @@ from nonsuch.search.generators.graph import (
     Rotation,
     rotation_of,
 )
-from nonsuch.search.generators.trace import Layout
+from nonsuch.search.trace.layouts import Layout
 
 _FIRST_WORDS = {"state": 0, "message": 8, "offset": 4095}
 _TABLE_WORDS = 4096

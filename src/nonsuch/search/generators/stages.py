@@ -18,8 +18,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from nonsuch.search.generators.graph import Graph, rotation_of
 from nonsuch.search.generators.vector_ir import Names, Vectors
+from nonsuch.search.trace.graph import Graph, rotation_of
 
 
 def schedule(graph: Graph, sources: Mapping[int, Sequence[int]], stages: int) -> dict[int, int]:

@@ -14,7 +14,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
-from nonsuch.search.generators.graph import (
+from nonsuch.search.trace.graph import (
     WORD_BITS,
     WORD_SIZE,
     Graph,

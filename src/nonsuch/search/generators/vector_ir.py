@@ -13,7 +13,8 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Sequence
 
-from nonsuch.search.generators.graph import (
+from nonsuch.search.generators.llvm_text import Code, vector_of
+from nonsuch.search.trace.graph import (
     WORD_BITS,
     Graph,
     Loop,
@@ -22,9 +23,8 @@ from nonsuch.search.generators.graph import (
     Rotation,
     rotation_of,
 )
-from nonsuch.search.generators.hashes.algorithm import Algorithm
-from nonsuch.search.generators.llvm_text import Code, vector_of
-from nonsuch.search.generators.trace import trace_block
+from nonsuch.search.trace.hashes.algorithm import Algorithm
+from nonsuch.search.trace.layouts import trace_block
 
 Names = list[str]
 """The vectors of one word: one for each way. Those of a uniform word are the same."""

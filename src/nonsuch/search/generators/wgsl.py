@@ -8,7 +8,7 @@ number.
 The buffers, all of 32-bit words:
 
     0  job    `HEADER` (below), and the state and the message of each chunk
-    1  rows   `ROW_WORDS` words for each row of a chunk, as in `layout.py`
+    1  rows   `ROW_WORDS` words for each row of a chunk, as in `fields.py`
     2  low    what each lane adds to the words that vary: one table after the other
     3  found  how many candidates there were; then the offset and the leading word of each
 
@@ -19,11 +19,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from nonsuch.search.generators.c_expressions import expression
-from nonsuch.search.generators.graph import GraphNode, Kind, Operand
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
-from nonsuch.search.generators.layout import ROW_WORDS
-from nonsuch.search.generators.trace import Layout
+from nonsuch.search.trace.c_expressions import expression
+from nonsuch.search.trace.fields import ROW_WORDS
+from nonsuch.search.trace.graph import GraphNode, Kind, Operand
+from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS
+from nonsuch.search.trace.layouts import Layout
 
 
 class Shape(NamedTuple):

@@ -12,14 +12,14 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import chain
 
-from nonsuch.search.generators.graph import WORD_MASK, WORD_SIZE
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, State
-from nonsuch.search.generators.layout import ROW_WORDS, Field, offset_of
-from nonsuch.search.generators.midstates import last_state
-from nonsuch.search.generators.trace import SECOND_HASH_PADDING, Layout
 from nonsuch.search.generators.wgsl import FOUND_MAX, HEADER, Shape, chunk_words
 from nonsuch.search.gpu.process import Dispatch, Program
 from nonsuch.search.halt import Halt
+from nonsuch.search.trace.fields import ROW_WORDS, Field, offset_of
+from nonsuch.search.trace.graph import WORD_MASK, WORD_SIZE
+from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS, State
+from nonsuch.search.trace.layouts import SECOND_HASH_PADDING, Layout
+from nonsuch.search.trace.midstates import last_state
 from nonsuch.work.puzzle import BITS_INVERTED, DIGEST_SIZE, DIGITS_SWAPPED
 
 CHUNKS_MAX = 256

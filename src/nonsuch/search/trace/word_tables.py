@@ -13,9 +13,9 @@ from array import array
 from collections.abc import Mapping, Sequence
 from operator import xor
 
-from nonsuch.search.generators.graph import WORD_SIZE, Graph, Operand, Reference, rotation_of
-from nonsuch.search.generators.hashes.algorithm import Algorithm
-from nonsuch.search.generators.trace import Layout, trace_tail
+from nonsuch.search.trace.graph import WORD_SIZE, Graph, Operand, Reference, rotation_of
+from nonsuch.search.trace.hashes.algorithm import Algorithm
+from nonsuch.search.trace.layouts import Layout, trace_tail
 from nonsuch.support.system.forks import after_fork
 
 DERIVED_KEPT_BYTES_MAX = 2**26

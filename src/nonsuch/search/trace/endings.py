@@ -18,9 +18,9 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.layout import Field, require_digits
-from nonsuch.search.generators.word_tables import Tail, tail_of
+from nonsuch.search.trace.fields import Field, require_digits
+from nonsuch.search.trace.hashes.sha256 import SHA256
+from nonsuch.search.trace.word_tables import Tail, tail_of
 from nonsuch.work.nonce import Digits, text_count
 
 STEMS_WORTH_NONCES = 2**18

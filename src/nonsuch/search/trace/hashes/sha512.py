@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from nonsuch.search.generators.hashes.sha2 import CUBE_ROOTS, SQUARE_ROOTS, Sha2
+from nonsuch.search.trace.hashes.sha2 import CUBE_ROOTS, SQUARE_ROOTS, Sha2
 
 _SHA2 = Sha2(CUBE_ROOTS, (28, 34, 39), (14, 18, 41), (1, 8, 7), (19, 61, 6))
 

@@ -43,12 +43,12 @@ from operator import sub, xor
 from typing import NamedTuple
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.graph import WORD_BITS, WORD_MASK, WORD_SIZE
-from nonsuch.search.generators.hashes import DOUBLE, algorithm_of
-from nonsuch.search.generators.hashes.algorithm import Algorithm, State
-from nonsuch.search.generators.midstates import midstate
-from nonsuch.search.generators.trace import Layout
-from nonsuch.search.generators.word_tables import (
+from nonsuch.search.trace.graph import WORD_BITS, WORD_MASK, WORD_SIZE
+from nonsuch.search.trace.hashes import DOUBLE, algorithm_of
+from nonsuch.search.trace.hashes.algorithm import Algorithm, State
+from nonsuch.search.trace.layouts import Layout
+from nonsuch.search.trace.midstates import midstate
+from nonsuch.search.trace.word_tables import (
     DERIVED_GROUP,
     Tail,
     Words,

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal, NamedTuple
 
-from nonsuch.search.generators.graph import WORD_BITS, WORD_SIZE, Word
+from nonsuch.search.trace.graph import WORD_BITS, WORD_SIZE, Word
 from nonsuch.work.puzzle import BLOCK_SIZE
 
 BLOCK_WORDS = BLOCK_SIZE // WORD_SIZE

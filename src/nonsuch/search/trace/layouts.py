@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from nonsuch.search.generators.graph import (
+from nonsuch.search.trace.graph import (
     WORD_BITS,
     WORD_MASK,
     WORD_SIZE,
@@ -22,9 +22,9 @@ from nonsuch.search.generators.graph import (
     Reference,
     Word,
 )
-from nonsuch.search.generators.hashes import sha256
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, WordBlock
-from nonsuch.search.generators.hashes.sha256 import SHA256
+from nonsuch.search.trace.hashes import sha256
+from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS, Algorithm, WordBlock
+from nonsuch.search.trace.hashes.sha256 import SHA256
 
 ROUNDS_TO_LAST_WORD = 61
 """In SHA-256, H7 is the initial h plus the h of round 64, which is the e of round 61."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from nonsuch.search.generators.graph import WORD_BITS, Rotation, rotation_of
+from nonsuch.search.trace.graph import WORD_BITS, Rotation, rotation_of
 
 _SIGNS = {"add": "+", "xor": "^", "and": "&", "or": "|"}
 

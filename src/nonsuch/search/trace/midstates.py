@@ -5,10 +5,10 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Sequence
 
-from nonsuch.search.generators.c_expressions import expression
-from nonsuch.search.generators.graph import WORD_MASK, Operand
-from nonsuch.search.generators.hashes.algorithm import Algorithm, State
-from nonsuch.search.generators.trace import trace_block
+from nonsuch.search.trace.c_expressions import expression
+from nonsuch.search.trace.graph import WORD_MASK, Operand
+from nonsuch.search.trace.hashes.algorithm import Algorithm, State
+from nonsuch.search.trace.layouts import trace_block
 
 _Compress = Callable[[Sequence[int], Sequence[int], Sequence[int], Sequence[int]], State]
 

@@ -5,8 +5,8 @@ The code for SHA instructions (`shaext.py`, `sha_assembly.py`) uses the constant
 
 from __future__ import annotations
 
-from nonsuch.search.generators.graph import WORD_BITS, WORD_MASK
-from nonsuch.search.generators.hashes.sha2 import CUBE_ROOTS, SQUARE_ROOTS, Sha2
+from nonsuch.search.trace.graph import WORD_BITS, WORD_MASK
+from nonsuch.search.trace.hashes.sha2 import CUBE_ROOTS, SQUARE_ROOTS, Sha2
 
 ROUNDS = 64
 

@@ -9,8 +9,8 @@ import functools
 from collections.abc import Iterator, Sequence
 from operator import xor
 
-from nonsuch.search.generators.graph import Word, parity, repeat
-from nonsuch.search.generators.hashes.algorithm import Algorithm, WordBlock
+from nonsuch.search.trace.graph import Word, parity, repeat
+from nonsuch.search.trace.hashes.algorithm import Algorithm, WordBlock
 
 _ROUNDS = 24
 STATE_WORDS = 25

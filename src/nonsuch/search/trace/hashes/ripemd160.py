@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from nonsuch.search.generators.graph import Word, parity
-from nonsuch.search.generators.hashes.algorithm import (
+from nonsuch.search.trace.graph import Word, parity
+from nonsuch.search.trace.hashes.algorithm import (
     BLOCK_WORDS,
     Algorithm,
     WordBlock,

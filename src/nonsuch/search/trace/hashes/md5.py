@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from math import sin
 
-from nonsuch.search.generators.graph import Word, parity
-from nonsuch.search.generators.hashes.algorithm import (
+from nonsuch.search.trace.graph import Word, parity
+from nonsuch.search.trace.hashes.algorithm import (
     Algorithm,
     Halves,
     WordBlock,

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from nonsuch.search.generators.hashes.algorithm import Algorithm
-from nonsuch.search.generators.hashes.blake2 import BLAKE2B, BLAKE2S, of_size
-from nonsuch.search.generators.hashes.keccak import KECCAK_FORMS
-from nonsuch.search.generators.hashes.md5 import MD5
-from nonsuch.search.generators.hashes.ripemd160 import RIPEMD160
-from nonsuch.search.generators.hashes.sha1 import SHA1
-from nonsuch.search.generators.hashes.sha256 import SHA224, SHA256
-from nonsuch.search.generators.hashes.sha512 import SHA512_FORMS
+from nonsuch.search.trace.hashes.algorithm import Algorithm
+from nonsuch.search.trace.hashes.blake2 import BLAKE2B, BLAKE2S, of_size
+from nonsuch.search.trace.hashes.keccak import KECCAK_FORMS
+from nonsuch.search.trace.hashes.md5 import MD5
+from nonsuch.search.trace.hashes.ripemd160 import RIPEMD160
+from nonsuch.search.trace.hashes.sha1 import SHA1
+from nonsuch.search.trace.hashes.sha256 import SHA224, SHA256
+from nonsuch.search.trace.hashes.sha512 import SHA512_FORMS
 from nonsuch.work.hashes import TWICE
 from nonsuch.work.puzzle import Puzzle
 

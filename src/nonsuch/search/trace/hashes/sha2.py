@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from itertools import islice
 from math import isqrt
 
-from nonsuch.search.generators.graph import Word, repeat
-from nonsuch.search.generators.hashes.algorithm import (
+from nonsuch.search.trace.graph import Word, repeat
+from nonsuch.search.trace.hashes.algorithm import (
     BLOCK_WORDS,
     Algorithm,
     Halves,

@@ -7,10 +7,10 @@ import itertools
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from nonsuch.search.generators.graph import Word, parity, repeat
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, State, WordBlock
-from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.hashes.sha512 import SHA512
+from nonsuch.search.trace.graph import Word, parity, repeat
+from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS, Algorithm, State, WordBlock
+from nonsuch.search.trace.hashes.sha256 import SHA256
+from nonsuch.search.trace.hashes.sha512 import SHA512
 
 _SIGMA = (
     "0123456789abcdef ea489fd61c02b753 b8c052fdae367194 7931dcbe265a40f8 905724afe1bc683d"
