@@ -39,9 +39,9 @@ from nonsuch.search.backends import (
     host_processor,
 )
 from nonsuch.search.cache import CACHE_VARIABLE
-from nonsuch.search.generators import jit
 from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob, job_address
 from nonsuch.search.generators.shaext import shaext_module
+from nonsuch.search.llvm import jit
 from nonsuch.search.measure import CASES, Case, hashlib_loop, midstate_loop, search_rate
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field

@@ -12,7 +12,7 @@ import sysconfig
 from pathlib import Path
 
 from nonsuch import KernelUnavailable
-from nonsuch.search.generators import jit
+from nonsuch.search.llvm import jit
 
 
 def hardware() -> str:

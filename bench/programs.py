@@ -24,7 +24,7 @@ from contextlib import AbstractContextManager
 import psutil
 
 from nonsuch.search.backends import host_processor
-from nonsuch.search.generators import jit
+from nonsuch.search.llvm import jit
 
 Rate = Callable[[], float]
 """Runs for a moment, and returns the hashes for each second of processor time."""

@@ -1,6 +1,6 @@
 """Code for other kinds of machines than this one, to be inspected, or run in an emulator."""
 
-from nonsuch.search.generators import jit
+from nonsuch.search.llvm import jit
 
 LINUX = jit.OPTIONS | {"reloc": "pic", "codemodel": "small"}
 """The options on Linux, also if the tests run on Windows."""

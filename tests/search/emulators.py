@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators import jit
+from nonsuch.search.llvm import jit
 from nonsuch.support.system import processors
 from tests.helpers.needs import lacks
 from tests.search.crossing import cross_compile

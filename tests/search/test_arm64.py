@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from nonsuch.search import backends
-from nonsuch.search.generators import jit
+from nonsuch.search.llvm import jit
 from nonsuch.search.trace.hashes import ALGORITHMS
 from nonsuch.support.system import processors
 from tests.search.crossing import cross_assembly

@@ -29,9 +29,9 @@ from nonsuch.search.backends import (
 )
 from nonsuch.search.cache import CACHE_VARIABLE, cache_folder, read_cache, write_cache
 from nonsuch.search.code_loader import load_kernel
-from nonsuch.search.generators import jit
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.shaext import shaext_module
+from nonsuch.search.llvm import jit
 from nonsuch.search.trace.hashes import ALGORITHMS
 from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.system import processors

@@ -13,8 +13,8 @@ from nonsuch import Puzzle
 from nonsuch.search import backends
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.code_loader import general_code
-from nonsuch.search.generators import jit
 from nonsuch.search.halt import Halt
+from nonsuch.search.llvm import jit
 from nonsuch.search.scanners import GeneralScanner
 from nonsuch.search.trace.fields import Field
 from nonsuch.search.trace.hashes import ALGORITHMS

@@ -18,7 +18,6 @@ from nonsuch import Alphabet, Hex, Puzzle, Raw, presets
 from nonsuch.extras.bitcoin.share_hash import share_module
 from nonsuch.search.backends import BACKENDS, Backend
 from nonsuch.search.code_loader import after_prefix
-from nonsuch.search.generators import jit
 from nonsuch.search.generators.generic_kernel import general_module, wide_module
 from nonsuch.search.generators.message_plan import Plans, packed
 from nonsuch.search.generators.rehash_kernel import ExtremesCode
@@ -30,6 +29,7 @@ from nonsuch.search.generators.scrypt import (
     style_for,
     tables_size,
 )
+from nonsuch.search.llvm import jit
 from nonsuch.search.trace.endings import stems_of
 from nonsuch.search.trace.fields import Field, offset_of, word_of
 from nonsuch.search.trace.hashes.sha256 import SHA256

@@ -8,7 +8,7 @@ from nonsuch import Alphabet, Decimal, First, Halt, Hex, Lowest, Puzzle, Raw, Sh
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search import backends
 from nonsuch.search.backends import BACKENDS, Calibration, Kernel, compiled_scan, host_processor
-from nonsuch.search.generators.jit import Processor, calls_observed
+from nonsuch.search.llvm.jit import Processor, calls_observed
 from nonsuch.search.scanner_choice import ScannerChoice
 from nonsuch.search.scanners import NO_LIMIT, StemScanner, hits_of
 from nonsuch.search.searcher import Searcher

@@ -7,8 +7,8 @@ import pytest
 from nonsuch import Decimal, Puzzle, Raw
 from nonsuch.search.backends import available_backends
 from nonsuch.search.code_loader import general_code
-from nonsuch.search.generators import jit
 from nonsuch.search.generators.lanes import lanes_module
+from nonsuch.search.llvm import jit
 from nonsuch.search.trace.fields import Field
 from tests.search.crossing import cross_assembly
 from tests.search.test_algorithms import expected, found

@@ -18,8 +18,8 @@ from nonsuch.errors import KernelUnavailable
 from nonsuch.search import machine, scanner_choice, searcher
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.generators import romix, scrypt, scrypt_loop
-from nonsuch.search.generators.jit import calls_observed
 from nonsuch.search.generators.scrypt import ScryptCode, tables_size
+from nonsuch.search.llvm.jit import calls_observed
 from nonsuch.search.scrypt import (
     NONCE_BYTES_MAX,
     ScryptScanner,

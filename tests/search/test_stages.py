@@ -12,7 +12,7 @@ from nonsuch import Halt, Puzzle, Raw, Shares, Target, presets
 from nonsuch.search import backends, scanner_choice
 from nonsuch.search.backends import BACKENDS, Kernel, compiled_scan, host_processor
 from nonsuch.search.code_loader import CodeLoader
-from nonsuch.search.generators import jit
+from nonsuch.search.llvm import jit
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field

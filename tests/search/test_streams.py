@@ -6,8 +6,9 @@ import pytest
 
 from nonsuch import Puzzle, Raw, presets
 from nonsuch.search.backends import Kernel, compiled_scan, host_processor
-from nonsuch.search.generators import jit, sha_assembly
+from nonsuch.search.generators import sha_assembly
 from nonsuch.search.halt import Halt
+from nonsuch.search.llvm import jit
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
 from nonsuch.search.trace.fields import Field, word_of
 from nonsuch.search.trace.layouts import Layout

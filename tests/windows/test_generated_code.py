@@ -15,8 +15,8 @@ import pytest
 
 from nonsuch import Puzzle, Shares, Target, presets
 from nonsuch.search import backends
-from nonsuch.search.generators import jit
 from nonsuch.search.halt import Halt
+from nonsuch.search.llvm import jit
 from nonsuch.search.measure import Case, code_name
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher

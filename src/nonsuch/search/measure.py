@@ -19,11 +19,11 @@ from operator import sub
 
 from nonsuch.errors import LocalError
 from nonsuch.search.backends import Kernel, feature_groups
-from nonsuch.search.generators.jit import calls_observed
 from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import scaled_nonces
+from nonsuch.search.llvm.jit import calls_observed
 from nonsuch.search.scanner_choice import ScannerChoice
 from nonsuch.search.scrypt import tables_for
 from nonsuch.search.searcher import Searcher

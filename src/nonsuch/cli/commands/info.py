@@ -12,9 +12,9 @@ from nonsuch.cli import options
 from nonsuch.cli.terminal import output, print_json
 from nonsuch.search.backends import Calibration, calibration, feature_groups
 from nonsuch.search.cache import cache_folder
-from nonsuch.search.generators import jit
 from nonsuch.search.gpu.webgpu import Adapter
 from nonsuch.search.gpus import NO_ADAPTER, gpus_of, gpus_serve, list_adapters
+from nonsuch.search.llvm import jit
 from nonsuch.search.machine import default_threads
 from nonsuch.search.measure import CASES, Case, Comparison, compare, search_rate
 from nonsuch.search.trace.hashes import algorithm_of

@@ -2,7 +2,7 @@
 
 With eleven Merkle branches, a share takes 26 hashes. A call of `hashlib` takes several times as
 long as the hashing itself. This code does all of them, with the processor's SHA-256 instructions
-(`generators/shaext.py`) or else in ordinary registers (`generators/vector_ir.py`). Each hash needs
+(`generators/shaext.py`) or else in ordinary registers (`llvm/vector_ir.py`). Each hash needs
 the one before it, so nothing runs side by side.
 
     void sha256(u8 *digest, u8 *message, i64 blocks)
@@ -25,10 +25,10 @@ from collections.abc import Callable, Sequence
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import feature_groups, host_processor
-from nonsuch.search.generators import jit
-from nonsuch.search.generators.llvm_text import vector_of
 from nonsuch.search.generators.shaext import VECTOR, block_code
-from nonsuch.search.generators.vector_ir import block_function, vector_declarations
+from nonsuch.search.llvm import jit
+from nonsuch.search.llvm.llvm_text import vector_of
+from nonsuch.search.llvm.vector_ir import block_function, vector_declarations
 from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.trace.hashes.sha256 import INITIAL_STATE, SHA256
 from nonsuch.support.system import processors

@@ -30,7 +30,6 @@ from typing import ClassVar
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import feature_groups, host_processor
-from nonsuch.search.generators import jit
 from nonsuch.search.generators.message_plan import (
     VECTOR_BITS,
     WIDE_VECTOR_BITS,
@@ -42,7 +41,8 @@ from nonsuch.search.generators.message_plan import (
     word_of_block,
 )
 from nonsuch.search.generators.shaext import sha_block_function
-from nonsuch.search.generators.vector_ir import (
+from nonsuch.search.llvm import jit
+from nonsuch.search.llvm.vector_ir import (
     Vectors,
     block_function,
     vector_attributes,

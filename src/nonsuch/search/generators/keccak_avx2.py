@@ -21,9 +21,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from nonsuch.search.generators.lanes import LaneScan
-from nonsuch.search.generators.llvm_text import Value, vector_of
 from nonsuch.search.generators.scan_loop import scan_module
-from nonsuch.search.generators.vector_ir import Names, vector_attributes, vector_declarations
+from nonsuch.search.llvm.llvm_text import Value, vector_of
+from nonsuch.search.llvm.vector_ir import Names, vector_attributes, vector_declarations
 from nonsuch.search.trace.graph import Graph, Kind, Operand, Word, is_varying
 from nonsuch.search.trace.hashes import keccak
 from nonsuch.search.trace.hashes.algorithm import WordBlock

@@ -23,7 +23,7 @@ from dataclasses import replace
 
 from nonsuch.search.generators.scan_loop import ScanJob, loop_over_endings, scan_module
 from nonsuch.search.generators.stages import Frames, schedule
-from nonsuch.search.generators.vector_ir import (
+from nonsuch.search.llvm.vector_ir import (
     Names,
     Vectors,
     vector_attributes,

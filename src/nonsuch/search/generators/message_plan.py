@@ -16,8 +16,8 @@ from bisect import bisect_right
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from nonsuch.search.generators.llvm_text import Code, Value
-from nonsuch.search.generators.vector_ir import Names, Vectors
+from nonsuch.search.llvm.llvm_text import Code, Value
+from nonsuch.search.llvm.vector_ir import Names, Vectors
 from nonsuch.search.trace import fields
 from nonsuch.search.trace.graph import Kind, Word
 from nonsuch.search.trace.hashes import DOUBLE

@@ -21,8 +21,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from nonsuch.search.generators.llvm_text import Value
-from nonsuch.search.generators.vector_ir import Vectors
+from nonsuch.search.llvm.llvm_text import Value
+from nonsuch.search.llvm.vector_ir import Vectors
 from nonsuch.search.trace.graph import WORD_SIZE
 
 GROUPS_MAX = 2

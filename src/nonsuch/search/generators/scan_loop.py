@@ -27,7 +27,7 @@ import ctypes
 from collections.abc import Callable, Sequence
 from typing import ClassVar
 
-from nonsuch.search.generators.llvm_text import Code
+from nonsuch.search.llvm.llvm_text import Code
 from nonsuch.search.trace.fields import ROW_WORDS, TABLE_WORDS
 from nonsuch.search.trace.graph import WORD_SIZE
 from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS, STATE_SIZE_MAX

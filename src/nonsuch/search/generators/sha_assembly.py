@@ -51,7 +51,7 @@ from nonsuch.search.generators.vector_assembly import (
     LaneCode,
     Vector,
 )
-from nonsuch.search.generators.vector_ir import vector_attributes, vector_declarations
+from nonsuch.search.llvm.vector_ir import vector_attributes, vector_declarations
 from nonsuch.search.trace.graph import WORD_SIZE, Graph, Operand, is_varying
 from nonsuch.search.trace.hashes.sha256 import INITIAL_STATE
 from nonsuch.search.trace.layouts import LOW_DIGITS, Layout

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from nonsuch.search.generators.vector_ir import Names, Vectors
+from nonsuch.search.llvm.vector_ir import Names, Vectors
 from nonsuch.search.trace.graph import Graph, rotation_of
 
 

@@ -13,7 +13,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Sequence
 
-from nonsuch.search.generators.llvm_text import Code, vector_of
+from nonsuch.search.llvm.llvm_text import Code, vector_of
 from nonsuch.search.trace.graph import (
     WORD_BITS,
     Graph,
