@@ -29,7 +29,7 @@ from nonsuch import Puzzle, Shares, Target, presets
 from nonsuch.search.backends import compiled_object, compiled_scan, first_kernel
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.generators.generic_kernel import GeneralCode
-from nonsuch.search.generators.scrypt import ScryptCode
+from nonsuch.search.scrypt.code import ScryptCode
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field
 from nonsuch.search.trace.hashes import ALGORITHMS, DOUBLE

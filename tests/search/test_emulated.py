@@ -22,14 +22,14 @@ from nonsuch.search.generators.generic_kernel import general_module, wide_module
 from nonsuch.search.generators.message_plan import Plans, packed
 from nonsuch.search.generators.rehash_kernel import ExtremesCode
 from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob
-from nonsuch.search.generators.scrypt import (
+from nonsuch.search.llvm import jit
+from nonsuch.search.scrypt.code import (
     BatchRun,
     blocks_size,
     scrypt_module,
     style_for,
     tables_size,
 )
-from nonsuch.search.llvm import jit
 from nonsuch.search.trace.endings import stems_of
 from nonsuch.search.trace.fields import Field, offset_of, word_of
 from nonsuch.search.trace.hashes.sha256 import SHA256

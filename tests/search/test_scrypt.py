@@ -17,10 +17,11 @@ from nonsuch import Alphabet, First, Halt, Hex, Lowest, Mask, Puzzle, Raw, Share
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search import machine, scanner_choice, searcher
 from nonsuch.search.code_loader import CodeLoader
-from nonsuch.search.generators import romix, scrypt, scrypt_loop
-from nonsuch.search.generators.scrypt import ScryptCode, tables_size
 from nonsuch.search.llvm.jit import calls_observed
-from nonsuch.search.scrypt import (
+from nonsuch.search.scrypt import code as scrypt
+from nonsuch.search.scrypt import loop, romix
+from nonsuch.search.scrypt.code import ScryptCode, tables_size
+from nonsuch.search.scrypt.scanner import (
     NONCE_BYTES_MAX,
     ScryptScanner,
     memory_for,
@@ -136,7 +137,7 @@ def test_wrong_code_is_not_used(monkeypatch):
 
 @pytest.mark.usefixtures("code")
 def test_code_that_misses_candidates_is_not_used(monkeypatch):
-    monkeypatch.setattr(scrypt_loop, "_BYTE_VALUES", 255)
+    monkeypatch.setattr(loop, "_BYTE_VALUES", 255)
     with pytest.raises(KernelUnavailable, match="does not hash as hashlib"):
         ScryptCode()
 

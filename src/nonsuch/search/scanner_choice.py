@@ -5,7 +5,7 @@ loaded or compiled beside the search (`code_loader.py`), and the next stripe has
 
 Some threads may have a GPU, which is faster code for their stripes, once it is open (`gpus.py`).
 
-scrypt has code of its own, which needs several tables for each thread (`scrypt.py`).
+scrypt has code of its own, which needs several tables for each thread (`scrypt/scanner.py`).
 
 Without generated code, `hashlib` searches, and hashes no nonce twice. A costly function has all
 threads from the start, as far as its memory allows. Unless the function is very slow, the threads
@@ -29,7 +29,6 @@ from nonsuch.search.code_loader import (
     kernels,
 )
 from nonsuch.search.generators.generic_kernel import GeneralCode
-from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, gpus_serve
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly, is_worth_midstate, scaled_nonces, weight_of
@@ -42,7 +41,14 @@ from nonsuch.search.scanners import (
     Scanner,
     StemScanner,
 )
-from nonsuch.search.scrypt import ScryptScanner, memory_for, scrypt_code, tables_for, tables_pay_off
+from nonsuch.search.scrypt.code import ScryptCode
+from nonsuch.search.scrypt.scanner import (
+    ScryptScanner,
+    memory_for,
+    scrypt_code,
+    tables_for,
+    tables_pay_off,
+)
 from nonsuch.search.segments import Segment, Segments, warn_of_slow_way
 from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.subprocesses.refused_threads import WORKER_FILES

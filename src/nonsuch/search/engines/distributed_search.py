@@ -32,7 +32,7 @@ from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import hash_memory
 from nonsuch.search.progress import Progress
-from nonsuch.search.scrypt import memory_for, tables_for
+from nonsuch.search.scrypt.scanner import memory_for, tables_for
 from nonsuch.search.searcher import PROGRESS_SECONDS, Searcher
 from nonsuch.search.segments import warn_of_slow_way
 from nonsuch.support.basics.bounded_dict import BoundedDict

@@ -32,7 +32,7 @@ from nonsuch.search.engines.engine import Answer, Piece
 from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.hash_cost import is_costly, scaled_nonces
 from nonsuch.search.progress import Progress
-from nonsuch.search.scrypt import THREAD_NONCES_MIN, tables_for
+from nonsuch.search.scrypt.scanner import THREAD_NONCES_MIN, tables_for
 from nonsuch.search.searcher import until_of
 from nonsuch.work.goals import Lowest, Shares
 from nonsuch.work.puzzle import Proof, Puzzle

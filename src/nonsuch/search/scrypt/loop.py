@@ -9,7 +9,7 @@ from __future__ import annotations
 import ctypes
 from typing import ClassVar
 
-from nonsuch.search.generators.romix import Lanes
+from nonsuch.search.scrypt.romix import Lanes
 from nonsuch.search.trace.graph import WORD_MASK
 from nonsuch.search.trace.layouts import LOW_DIGITS
 from nonsuch.work.puzzle import DIGEST_SIZE

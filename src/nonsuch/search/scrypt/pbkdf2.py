@@ -7,9 +7,9 @@ filled. Its caller counts the bytes.
 
 from __future__ import annotations
 
-from nonsuch.search.generators.romix import Lanes
 from nonsuch.search.llvm.llvm_text import Value
 from nonsuch.search.llvm.vector_ir import block_function, vector_declarations
+from nonsuch.search.scrypt.romix import Lanes
 from nonsuch.search.trace.graph import WORD_SIZE
 from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.trace.hashes.sha256 import SHA256

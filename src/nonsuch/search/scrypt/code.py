@@ -12,12 +12,12 @@ from itertools import groupby
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import ZEN_4, feature_groups, host_processor
-from nonsuch.search.generators import romix
-from nonsuch.search.generators.pbkdf2 import pbkdf2_functions
-from nonsuch.search.generators.scrypt_loop import Batches, scan_function
 from nonsuch.search.halt import Halt
 from nonsuch.search.llvm import jit
 from nonsuch.search.llvm.vector_ir import vector_attributes
+from nonsuch.search.scrypt import romix
+from nonsuch.search.scrypt.loop import Batches, scan_function
+from nonsuch.search.scrypt.pbkdf2 import pbkdf2_functions
 from nonsuch.search.trace.fields import offset_of, word_of
 from nonsuch.search.trace.graph import WORD_SIZE
 from nonsuch.support.system.memory_pages import Pages

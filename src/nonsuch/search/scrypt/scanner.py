@@ -14,12 +14,12 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 
 from nonsuch.search.code_loader import CodeLoader
-from nonsuch.search.generators.romix import GROUPS_MAX, LANES_MAX
-from nonsuch.search.generators.scrypt import BatchRun, ScryptCode, blocks_size, tables_size
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import scaled_nonces
 from nonsuch.search.machine import spare_pages, thread_memory
 from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Limit
+from nonsuch.search.scrypt.code import BatchRun, ScryptCode, blocks_size, tables_size
+from nonsuch.search.scrypt.romix import GROUPS_MAX, LANES_MAX
 from nonsuch.search.segments import warn_of_slow_way
 from nonsuch.search.trace.fields import offset_of
 from nonsuch.search.trace.graph import WORD_SIZE

@@ -1,0 +1,1 @@
+"""scrypt on processors: its generated code, and its scanner."""
