@@ -27,7 +27,7 @@ import msgspec
 from distributed import Client
 
 from nonsuch import solve
-from nonsuch.search.backends import calibration
+from nonsuch.search.cpu.backends import calibration
 from nonsuch.search.engines.dask import open_dask
 from nonsuch.search.engines.engine import PieceEngine
 from nonsuch.search.engines.local import ProcessEngine

@@ -18,7 +18,7 @@ from concurrent.futures import ProcessPoolExecutor
 import psutil
 
 import nonsuch
-from nonsuch.search.hash_workers import hashers
+from nonsuch.search.cpu.hash_workers import hashers
 from nonsuch.search.machine import default_threads
 from nonsuch.search.measure import CASES, hashlib_loop, hashlib_rate, midstate_loop
 from nonsuch.work.hashes import hash_names

@@ -39,7 +39,7 @@ from programs import Features, ProgramFailed, Rate
 from searches import NINE_DIGITS, SHALLENGE_TEXT_BYTES, Searches, case_of
 
 from nonsuch.search.arguments import question_from
-from nonsuch.search.backends import FEATURES_VARIABLE, feature_groups
+from nonsuch.search.cpu.backends import FEATURES_VARIABLE, feature_groups
 from nonsuch.search.measure import (
     Case,
     code_name,

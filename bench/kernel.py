@@ -29,7 +29,8 @@ from machine import hardware, python_build
 
 import nonsuch
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.backends import (
+from nonsuch.search.cache import CACHE_VARIABLE
+from nonsuch.search.cpu.backends import (
     BACKENDS,
     FEATURES_VARIABLE,
     Backend,
@@ -38,9 +39,8 @@ from nonsuch.search.backends import (
     feature_groups,
     host_processor,
 )
-from nonsuch.search.cache import CACHE_VARIABLE
-from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob, job_address
-from nonsuch.search.generators.shaext import shaext_module
+from nonsuch.search.cpu.scan_loop import FUNCTION_NAME, ScanJob, job_address
+from nonsuch.search.cpu.shaext import shaext_module
 from nonsuch.search.llvm import jit
 from nonsuch.search.measure import CASES, Case, hashlib_loop, midstate_loop, search_rate
 from nonsuch.search.searcher import Searcher

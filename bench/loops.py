@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 import nonsuch
-from nonsuch.search.backends import (
+from nonsuch.search.cpu.backends import (
     Backend,
     Kernel,
     available_backends,

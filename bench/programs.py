@@ -23,7 +23,7 @@ from contextlib import AbstractContextManager
 
 import psutil
 
-from nonsuch.search.backends import host_processor
+from nonsuch.search.cpu.backends import host_processor
 from nonsuch.search.llvm import jit
 
 Rate = Callable[[], float]

@@ -64,7 +64,7 @@ from nonsuch.node import (
     Stopping,
     Tick,
 )
-from nonsuch.search.rehash import best_rehash
+from nonsuch.search.cpu.rehash import best_rehash
 from nonsuch.work.goals import Shares
 from nonsuch.work.presets import plain
 from nonsuch.work.shares import SHARES_EXPECTED, share_limit

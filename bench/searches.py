@@ -14,7 +14,7 @@ import sys
 import time
 from contextlib import ExitStack
 
-from nonsuch.search.backends import FEATURES_VARIABLE
+from nonsuch.search.cpu.backends import FEATURES_VARIABLE
 from nonsuch.search.measure import CASES, Case, search_rate
 from nonsuch.work import presets
 

@@ -26,9 +26,9 @@ from hashes import in_turn, ratio
 
 import nonsuch
 from nonsuch import Puzzle, Shares, Target, presets
-from nonsuch.search.backends import compiled_object, compiled_scan, first_kernel
 from nonsuch.search.cache import CACHE_VARIABLE
-from nonsuch.search.generators.generic_kernel import GeneralCode
+from nonsuch.search.cpu.backends import compiled_object, compiled_scan, first_kernel
+from nonsuch.search.cpu.generic_kernel import GeneralCode
 from nonsuch.search.scrypt.code import ScryptCode
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field

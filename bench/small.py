@@ -24,7 +24,7 @@ import pages
 
 import nonsuch
 from nonsuch import Hex, Proof, Puzzle, Raw, Shares, Target
-from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
+from nonsuch.search.cpu.backends import FEATURES_VARIABLE, NO_FEATURES
 from nonsuch.search.searcher import Searcher
 
 Run = Callable[[], float]

@@ -20,7 +20,7 @@ from loops import ROLLED
 from programs import Rate
 from searches import Searches, case_of
 
-from nonsuch.search.backends import feature_groups
+from nonsuch.search.cpu.backends import feature_groups
 from nonsuch.search.measure import CASES, search_rate
 
 LONG = {"sha256": "shallenge", "sha256d": "bitcoin"}

@@ -10,7 +10,7 @@ import pytest
 
 import nonsuch
 from nonsuch.search import measure
-from nonsuch.search.backends import BACKENDS
+from nonsuch.search.cpu.backends import BACKENDS
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run

@@ -19,7 +19,7 @@ import msgspec
 import pytest
 
 import nonsuch
-from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
+from nonsuch.search.cpu.backends import FEATURES_VARIABLE, NO_FEATURES
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import HashlibScanner
 from nonsuch.work.presets import plain

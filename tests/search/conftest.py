@@ -9,7 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import backends, gpus
+from nonsuch.search import gpus
+from nonsuch.search.cpu import backends
 from nonsuch.search.gpu import process as gpuprocess
 from nonsuch.support.subprocesses import worker
 from tests.helpers.threads import finish_loading

@@ -5,10 +5,10 @@ import random
 import pytest
 
 from nonsuch import Decimal, First, Halt, Hex, Lowest, Puzzle, Raw, Shares, Target
-from nonsuch.search import backends
-from nonsuch.search.backends import available_backends, first_kernel
 from nonsuch.search.code_loader import general_code
-from nonsuch.search.generators.rehash_kernel import ExtremesCode
+from nonsuch.search.cpu import backends
+from nonsuch.search.cpu.backends import available_backends, first_kernel
+from nonsuch.search.cpu.rehash_kernel import ExtremesCode
 from nonsuch.search.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace import fields

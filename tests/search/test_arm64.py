@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from nonsuch.search import backends
+from nonsuch.search.cpu import backends
 from nonsuch.search.llvm import jit
 from nonsuch.search.trace.hashes import ALGORITHMS
 from nonsuch.support.system import processors

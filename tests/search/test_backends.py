@@ -16,8 +16,11 @@ import pytest
 from nonsuch import solve
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.networks.pool.cli.miner import _expected_rate
-from nonsuch.search import backends, code_loader
-from nonsuch.search.backends import (
+from nonsuch.search import code_loader
+from nonsuch.search.cache import CACHE_VARIABLE, cache_folder, read_cache, write_cache
+from nonsuch.search.code_loader import load_kernel
+from nonsuch.search.cpu import backends
+from nonsuch.search.cpu.backends import (
     BACKENDS,
     FEATURES_VARIABLE,
     Calibration,
@@ -27,10 +30,8 @@ from nonsuch.search.backends import (
     feature_groups,
     host_processor,
 )
-from nonsuch.search.cache import CACHE_VARIABLE, cache_folder, read_cache, write_cache
-from nonsuch.search.code_loader import load_kernel
-from nonsuch.search.generators.lanes import lanes_module
-from nonsuch.search.generators.shaext import shaext_module
+from nonsuch.search.cpu.lanes import lanes_module
+from nonsuch.search.cpu.shaext import shaext_module
 from nonsuch.search.llvm import jit
 from nonsuch.search.trace.hashes import ALGORITHMS
 from nonsuch.search.trace.layouts import Layout

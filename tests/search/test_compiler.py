@@ -10,9 +10,9 @@ from dataclasses import replace
 import pytest
 
 from nonsuch import Puzzle
-from nonsuch.search import backends
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.code_loader import general_code
+from nonsuch.search.cpu import backends
 from nonsuch.search.halt import Halt
 from nonsuch.search.llvm import jit
 from nonsuch.search.scanners import GeneralScanner
@@ -58,7 +58,7 @@ def test_another_llvmlite_uses_neither_the_code_nor_the_rates_on_disk(tmp_path, 
     def entries_after(version):
         run_python(
             f"import llvmlite; llvmlite.__version__ = {version!r}\n"
-            "from nonsuch.search.backends import calibration; calibration(False)"
+            "from nonsuch.search.cpu.backends import calibration; calibration(False)"
         )
         return sorted(file.name.partition("-")[0] for file in tmp_path.iterdir())
 

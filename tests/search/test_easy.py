@@ -27,10 +27,10 @@ from nonsuch import (
     solve,
 )
 from nonsuch.search import easy_target, searcher
-from nonsuch.search.backends import NO_FEATURES
 from nonsuch.search.code_loader import CODE_WORTH_NONCES, CodeLoader, general_code
-from nonsuch.search.generators import generic_kernel
-from nonsuch.search.generators.generic_kernel import WIDE_NONCES_MIN
+from nonsuch.search.cpu import generic_kernel
+from nonsuch.search.cpu.backends import NO_FEATURES
+from nonsuch.search.cpu.generic_kernel import WIDE_NONCES_MIN
 from nonsuch.search.trace import word_tables
 from nonsuch.search.trace.fields import Field, word_of
 from nonsuch.search.trace.hashes import algorithm_of

@@ -16,12 +16,12 @@ import pytest
 
 from nonsuch import Alphabet, Hex, Puzzle, Raw, presets
 from nonsuch.extras.bitcoin.share_hash import share_module
-from nonsuch.search.backends import BACKENDS, Backend
 from nonsuch.search.code_loader import after_prefix
-from nonsuch.search.generators.generic_kernel import general_module, wide_module
-from nonsuch.search.generators.message_plan import Plans, packed
-from nonsuch.search.generators.rehash_kernel import ExtremesCode
-from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob
+from nonsuch.search.cpu.backends import BACKENDS, Backend
+from nonsuch.search.cpu.generic_kernel import general_module, wide_module
+from nonsuch.search.cpu.message_plan import Plans, packed
+from nonsuch.search.cpu.rehash_kernel import ExtremesCode
+from nonsuch.search.cpu.scan_loop import FUNCTION_NAME, ScanJob
 from nonsuch.search.llvm import jit
 from nonsuch.search.scrypt.code import (
     BatchRun,

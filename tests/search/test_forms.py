@@ -9,9 +9,9 @@ import pytest
 
 import nonsuch
 from nonsuch import Alphabet, Decimal, First, Halt, Hex, Lowest, Puzzle, Shares, Target
-from nonsuch.search.backends import available_backends
 from nonsuch.search.code_loader import general_code
-from nonsuch.search.generators.rehash_kernel import ExtremesCode
+from nonsuch.search.cpu.backends import available_backends
+from nonsuch.search.cpu.rehash_kernel import ExtremesCode
 from nonsuch.search.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field

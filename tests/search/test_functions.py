@@ -18,9 +18,9 @@ import pytest
 
 import nonsuch
 from nonsuch import First, Halt, LocalError, Lowest, Puzzle, Raw, Shares, Target, search
-from nonsuch.search import hash_workers as module
 from nonsuch.search import machine
-from nonsuch.search.hash_workers import hashers
+from nonsuch.search.cpu import hash_workers as module
+from nonsuch.search.cpu.hash_workers import hashers
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.semaphore import FairSemaphore
 from nonsuch.search.trace import hashes
@@ -287,7 +287,7 @@ def test_a_search_goes_on_alone_if_no_process_starts(
 PROGRAM = """
 import os
 import nonsuch
-from nonsuch.search.hash_workers import hashers
+from nonsuch.search.cpu.hash_workers import hashers
 
 os.environ["NONSUCH_CPU_FEATURES"] = "none"
 

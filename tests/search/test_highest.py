@@ -7,7 +7,7 @@ import pytest
 
 import nonsuch
 from nonsuch import LocalError, Lowest, Puzzle
-from nonsuch.search.backends import available_backends
+from nonsuch.search.cpu.backends import available_backends
 from nonsuch.search.trace.fields import Field
 from tests.search.forms import hexdigest_of
 from tests.search.test_forms import assert_exact, needs_code

@@ -5,9 +5,9 @@ import re
 import pytest
 
 from nonsuch import Decimal, Puzzle, Raw
-from nonsuch.search.backends import available_backends
 from nonsuch.search.code_loader import general_code
-from nonsuch.search.generators.lanes import lanes_module
+from nonsuch.search.cpu.backends import available_backends
+from nonsuch.search.cpu.lanes import lanes_module
 from nonsuch.search.llvm import jit
 from nonsuch.search.trace.fields import Field
 from tests.search.crossing import cross_assembly

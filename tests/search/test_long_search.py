@@ -7,7 +7,7 @@ import pytest
 from nonsuch import Alphabet, First, Halt, Hex, Puzzle, Raw, Shares, Target
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search import searcher
-from nonsuch.search.backends import feature_groups, first_kernel
+from nonsuch.search.cpu.backends import feature_groups, first_kernel
 from nonsuch.search.llvm.jit import calls_observed
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
 from nonsuch.search.searcher import Searcher

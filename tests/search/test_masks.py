@@ -12,8 +12,8 @@ import nonsuch
 from nonsuch import Halt, KernelUnavailable, LocalError, Mask, Puzzle, Shares, Target
 from nonsuch.live.checkpoints import key_of
 from nonsuch.search import webassembly
-from nonsuch.search.backends import available_backends
-from nonsuch.search.generators.rehash_kernel import ExtremesCode
+from nonsuch.search.cpu.backends import available_backends
+from nonsuch.search.cpu.rehash_kernel import ExtremesCode
 from nonsuch.search.scanners import GeneralScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field

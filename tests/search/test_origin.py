@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from nonsuch import First, Halt, Lowest, Puzzle, Shares, Target, presets
-from nonsuch.search.backends import Kernel, available_backends, compiled_scan, host_processor
+from nonsuch.search.cpu.backends import Kernel, available_backends, compiled_scan, host_processor
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field

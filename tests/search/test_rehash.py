@@ -11,8 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import backends
-from nonsuch.search.rehash import PLANS_KEPT_MAX, PREPARED_AFTER, GeneratedRehash, best_rehash
+from nonsuch.search.cpu import backends
+from nonsuch.search.cpu.rehash import PLANS_KEPT_MAX, PREPARED_AFTER, GeneratedRehash, best_rehash
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, NonceEncoding, Raw, SquareDifference
 from nonsuch.work.puzzle import Merit, Puzzle

@@ -8,9 +8,10 @@ from functools import cache
 import pytest
 
 from nonsuch import Alphabet, Halt, Puzzle, Shares, Target, presets, search
-from nonsuch.search import backends, code_loader, scanner_choice
-from nonsuch.search.backends import Calibration
+from nonsuch.search import code_loader, scanner_choice
 from nonsuch.search.cache import CACHE_VARIABLE
+from nonsuch.search.cpu import backends
+from nonsuch.search.cpu.backends import Calibration
 from nonsuch.search.measure import Case, search_rate, serial_part
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.trace.endings import stems_of

@@ -8,8 +8,13 @@ from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.backends import NO_FEATURES, available_backends, compiled_scan, host_processor
 from nonsuch.search.code_loader import general_code
+from nonsuch.search.cpu.backends import (
+    NO_FEATURES,
+    available_backends,
+    compiled_scan,
+    host_processor,
+)
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import (
     NO_LIMIT,

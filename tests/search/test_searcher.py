@@ -29,7 +29,7 @@ from nonsuch import (
     solve,
 )
 from nonsuch.search import code_loader, scanner_choice
-from nonsuch.search.backends import NO_FEATURES
+from nonsuch.search.cpu.backends import NO_FEATURES
 from nonsuch.search.scanner_choice import SHORT_NONCES
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace import fields

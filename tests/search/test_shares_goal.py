@@ -8,8 +8,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from nonsuch.search.candidates import make_evaluator
+from nonsuch.search.cpu.generic_kernel import GeneralCode
 from nonsuch.search.findings import Findings, Outcome
-from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
 from nonsuch.search.scanner_choice import KERNEL_WORTH_NONCES

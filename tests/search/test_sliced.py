@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from nonsuch import Alphabet, Decimal, Hex, Puzzle, Raw
-from nonsuch.search.backends import BACKENDS, FEATURES_VARIABLE
+from nonsuch.search.cpu.backends import BACKENDS, FEATURES_VARIABLE
 from nonsuch.search.trace.fields import Field
 from nonsuch.search.trace.hashes.keccak import KECCAK_FORMS
 from tests.search.conftest import LEVELS

@@ -9,9 +9,10 @@ from itertools import pairwise
 import pytest
 
 from nonsuch import Halt, Puzzle, Raw, Shares, Target, presets
-from nonsuch.search import backends, scanner_choice
-from nonsuch.search.backends import BACKENDS, Kernel, compiled_scan, host_processor
+from nonsuch.search import scanner_choice
 from nonsuch.search.code_loader import CodeLoader
+from nonsuch.search.cpu import backends
+from nonsuch.search.cpu.backends import BACKENDS, Kernel, compiled_scan, host_processor
 from nonsuch.search.llvm import jit
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
 from nonsuch.search.searcher import Searcher

@@ -5,8 +5,8 @@ import itertools
 import pytest
 
 from nonsuch import Puzzle, Raw, presets
-from nonsuch.search.backends import Kernel, compiled_scan, host_processor
-from nonsuch.search.generators import sha_assembly
+from nonsuch.search.cpu import sha_assembly
+from nonsuch.search.cpu.backends import Kernel, compiled_scan, host_processor
 from nonsuch.search.halt import Halt
 from nonsuch.search.llvm import jit
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner

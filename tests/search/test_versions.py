@@ -8,7 +8,7 @@ import pytest
 
 from nonsuch import First, Halt, LocalError, Lowest, Puzzle, Shares, Target, presets, search
 from nonsuch.networks.pool.messages import PuzzleForm
-from nonsuch.search.backends import (
+from nonsuch.search.cpu.backends import (
     FEATURES_VARIABLE,
     Kernel,
     available_backends,

@@ -17,7 +17,7 @@ from nonsuch.extras.bitcoin.bitcoind.block_store import POOL_JOURNAL, BlockStore
 from nonsuch.extras.bitcoin.block import HEADER_BYTES, hash_text
 from nonsuch.extras.bitcoin.pool.records import BlockKept, decode_record, encode_record
 from nonsuch.live.journal import Journal
-from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
+from nonsuch.search.cpu.backends import FEATURES_VARIABLE, NO_FEATURES
 from nonsuch.work.puzzle import sha256d
 from tests.helpers.ports import free_ports
 from tests.processes.conftest import Network, Process, exact, hashlib_rate

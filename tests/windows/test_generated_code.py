@@ -14,7 +14,7 @@ import sys
 import pytest
 
 from nonsuch import Puzzle, Shares, Target, presets
-from nonsuch.search import backends
+from nonsuch.search.cpu import backends
 from nonsuch.search.halt import Halt
 from nonsuch.search.llvm import jit
 from nonsuch.search.measure import Case, code_name

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 import pytest
 
-from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
+from nonsuch.search.cpu.backends import FEATURES_VARIABLE, NO_FEATURES
 from tests.helpers.ports import free_ports, taken
 from tests.processes.conftest import Network, Process, answer_of, exact, network
 from tests.processes.test_gossip import TARGET, chain_of

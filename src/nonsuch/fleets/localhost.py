@@ -44,7 +44,7 @@ HASHLIB_RATE = 700_000.0
 
 def hash_rate(*, double: bool) -> float:
     """Hashes a second of one thread of this machine. Measured once, which may take a second."""
-    from nonsuch.search.backends import calibration  # A `LocalPool` starts sooner without it.
+    from nonsuch.search.cpu.backends import calibration  # A `LocalPool` starts sooner without it.
 
     try:
         measured = calibration(double)

@@ -15,9 +15,9 @@ from collections.abc import Callable, Hashable
 from functools import partial
 
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search import backends
-from nonsuch.search.backends import COMPILED_MAX, FEATURES_VARIABLE, Kernel
-from nonsuch.search.generators.generic_kernel import GeneralCode
+from nonsuch.search.cpu import backends
+from nonsuch.search.cpu.backends import COMPILED_MAX, FEATURES_VARIABLE, Kernel
+from nonsuch.search.cpu.generic_kernel import GeneralCode
 from nonsuch.search.trace.hashes.algorithm import Algorithm, State
 from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.search.trace.layouts import Layout

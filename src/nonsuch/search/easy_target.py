@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from math import isqrt
 
 from nonsuch.search.code_loader import general_code
-from nonsuch.search.generators.generic_kernel import GeneralCode
+from nonsuch.search.cpu.generic_kernel import GeneralCode
 from nonsuch.search.hash_cost import is_costly, is_worth_midstate, weight_of
 from nonsuch.search.machine import THREADS_MAX
 from nonsuch.search.searcher import leading_word

@@ -18,7 +18,7 @@ from functools import partial
 from operator import sub
 
 from nonsuch.errors import LocalError
-from nonsuch.search.backends import Kernel, feature_groups
+from nonsuch.search.cpu.backends import Kernel, feature_groups
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import scaled_nonces

@@ -9,7 +9,7 @@ scrypt has code of its own, which needs several tables for each thread (`scrypt/
 
 Without generated code, `hashlib` searches, and hashes no nonce twice. A costly function has all
 threads from the start, as far as its memory allows. Unless the function is very slow, the threads
-of a long search send their stripes to worker processes (`hash_workers.py`).
+of a long search send their stripes to worker processes (`cpu/hash_workers.py`).
 """
 
 from __future__ import annotations
@@ -19,8 +19,7 @@ import itertools
 from collections.abc import Iterator
 
 from nonsuch.errors import KernelUnavailable, LocalError, shown
-from nonsuch.search import hash_workers, scanners
-from nonsuch.search.backends import Kernel, feature_groups
+from nonsuch.search import scanners
 from nonsuch.search.code_loader import (
     CALIBRATION_WORTH_NONCES,
     CODE_WORTH_NONCES,
@@ -28,11 +27,13 @@ from nonsuch.search.code_loader import (
     general_code,
     kernels,
 )
-from nonsuch.search.generators.generic_kernel import GeneralCode
+from nonsuch.search.cpu import hash_workers
+from nonsuch.search.cpu.backends import Kernel, feature_groups
+from nonsuch.search.cpu.generic_kernel import GeneralCode
+from nonsuch.search.cpu.hash_workers import HasherScanner, hashers, hashers_serve
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, gpus_serve
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly, is_worth_midstate, scaled_nonces, weight_of
-from nonsuch.search.hash_workers import HasherScanner, hashers, hashers_serve
 from nonsuch.search.machine import THREADS_MAX, default_threads, hash_memory, hashes_at_once
 from nonsuch.search.scanners import (
     GeneralScanner,

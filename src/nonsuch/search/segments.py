@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.code_loader import CODE_WORTH_NONCES
-from nonsuch.search.generators.generic_kernel import GeneralCode
+from nonsuch.search.cpu.generic_kernel import GeneralCode
 from nonsuch.search.trace.endings import Stems, stems_of
 from nonsuch.search.trace.fields import Field, width_at
 from nonsuch.search.trace.hashes import algorithm_of

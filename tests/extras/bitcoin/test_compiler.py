@@ -3,7 +3,7 @@
 import pytest
 
 from nonsuch.extras.bitcoin.share_hash import ShareHasher, share_module
-from nonsuch.search import backends
+from nonsuch.search.cpu import backends
 from nonsuch.search.llvm import jit
 from tests.extras.bitcoin.test_sharehash import GENESIS_COINBASE, GENESIS_HASH, GENESIS_HEADER
 from tests.search.test_backends import needs_compiler

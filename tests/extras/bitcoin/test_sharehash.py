@@ -9,7 +9,7 @@ import pytest
 from nonsuch.extras.bitcoin.merkle import merkle_root
 from nonsuch.extras.bitcoin.share_hash import ShareHasher, generated_hash
 from nonsuch.extras.bitcoin.stratum import BRANCHES_MAX
-from nonsuch.search import backends
+from nonsuch.search.cpu import backends
 from nonsuch.work.puzzle import sha256d
 from tests.search.conftest import LEVELS, level
 

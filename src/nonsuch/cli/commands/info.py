@@ -10,8 +10,8 @@ import msgspec
 from nonsuch import KernelUnavailable, Puzzle, __version__
 from nonsuch.cli import options
 from nonsuch.cli.terminal import output, print_json
-from nonsuch.search.backends import Calibration, calibration, feature_groups
 from nonsuch.search.cache import cache_folder
+from nonsuch.search.cpu.backends import Calibration, calibration, feature_groups
 from nonsuch.search.gpu.webgpu import Adapter
 from nonsuch.search.gpus import NO_ADAPTER, gpus_of, gpus_serve, list_adapters
 from nonsuch.search.llvm import jit

@@ -2,7 +2,7 @@
 
 With eleven Merkle branches, a share takes 26 hashes. A call of `hashlib` takes several times as
 long as the hashing itself. This code does all of them, with the processor's SHA-256 instructions
-(`generators/shaext.py`) or else in ordinary registers (`llvm/vector_ir.py`). Each hash needs
+(`cpu/shaext.py`) or else in ordinary registers (`llvm/vector_ir.py`). Each hash needs
 the one before it, so nothing runs side by side.
 
     void sha256(u8 *digest, u8 *message, i64 blocks)
@@ -24,8 +24,8 @@ import functools
 from collections.abc import Callable, Sequence
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.backends import feature_groups, host_processor
-from nonsuch.search.generators.shaext import VECTOR, block_code
+from nonsuch.search.cpu.backends import feature_groups, host_processor
+from nonsuch.search.cpu.shaext import VECTOR, block_code
 from nonsuch.search.llvm import jit
 from nonsuch.search.llvm.llvm_text import vector_of
 from nonsuch.search.llvm.vector_ir import block_function, vector_declarations

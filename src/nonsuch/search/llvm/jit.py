@@ -16,7 +16,7 @@ from typing import Protocol, cast
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.cache import read_cache, write_cache
-from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob
+from nonsuch.search.cpu.scan_loop import FUNCTION_NAME, ScanJob
 from nonsuch.support.system import processors
 from nonsuch.support.system.forks import no_fork
 

@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 from itertools import groupby
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.backends import ZEN_4, feature_groups, host_processor
+from nonsuch.search.cpu.backends import ZEN_4, feature_groups, host_processor
 from nonsuch.search.halt import Halt
 from nonsuch.search.llvm import jit
 from nonsuch.search.llvm.vector_ir import vector_attributes

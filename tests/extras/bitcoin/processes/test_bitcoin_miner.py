@@ -26,7 +26,7 @@ from nonsuch.extras.bitcoin.messages import (
     Subscribed,
 )
 from nonsuch.extras.bitcoin.stratum import MinerWire, PoolWire
-from nonsuch.search.backends import shares_words
+from nonsuch.search.cpu.backends import shares_words
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 
 pytestmark = pytest.mark.without_llvmlite

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
+from nonsuch.search.cpu.backends import FEATURES_VARIABLE, NO_FEATURES
 from tests.extras.bitcoin.realnode.conftest import HALVING, Pool, RealNode, outputs, subsidy
 from tests.processes.test_dashboards import Browser
 

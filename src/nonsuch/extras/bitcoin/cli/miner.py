@@ -27,7 +27,7 @@ from nonsuch.live.search_effects import send_capacity
 from nonsuch.live.tcp import Address
 from nonsuch.node import Wire
 from nonsuch.protocols import service_detection
-from nonsuch.search.backends import shares_words
+from nonsuch.search.cpu.backends import shares_words
 from nonsuch.search.engines.factory import GPU
 from nonsuch.support.text.addresses import HostPort
 from nonsuch.support.text.formatting import format_count, format_rate

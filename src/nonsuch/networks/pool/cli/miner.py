@@ -33,7 +33,7 @@ from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols import service_detection
 from nonsuch.reporting import Counter, Gauge
-from nonsuch.search.backends import usual_rate
+from nonsuch.search.cpu.backends import usual_rate
 from nonsuch.search.engines.factory import GPU, THREADS
 from nonsuch.search.machine import mebibytes_possible, thread_memory_limited
 from nonsuch.support.system.priority import low_priority

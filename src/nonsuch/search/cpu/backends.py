@@ -35,12 +35,12 @@ import msgspec
 
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.cache import read_cache, write_cache
-from nonsuch.search.generators import keccak_avx2
-from nonsuch.search.generators.lanes import is_short, lanes_module
-from nonsuch.search.generators.scan_loop import BLOCKS_MAX, ScanJob
-from nonsuch.search.generators.sha_assembly import streams_module
-from nonsuch.search.generators.shaext import shaext_module
-from nonsuch.search.generators.vector_assembly import LANES
+from nonsuch.search.cpu import keccak_avx2
+from nonsuch.search.cpu.lanes import is_short, lanes_module
+from nonsuch.search.cpu.scan_loop import BLOCKS_MAX, ScanJob
+from nonsuch.search.cpu.sha_assembly import streams_module
+from nonsuch.search.cpu.shaext import shaext_module
+from nonsuch.search.cpu.vector_assembly import LANES
 from nonsuch.search.llvm import jit
 from nonsuch.search.trace.fields import BATCH_MAX
 from nonsuch.search.trace.graph import WORD_BITS

@@ -20,8 +20,8 @@ from array import array
 from collections.abc import Sequence
 from typing import ClassVar
 
-from nonsuch.search.generators.generic_kernel import GeneralCode
-from nonsuch.search.generators.message_plan import (
+from nonsuch.search.cpu.generic_kernel import GeneralCode
+from nonsuch.search.cpu.message_plan import (
     ANY_BASE,
     VECTOR_BITS,
     PlanCode,

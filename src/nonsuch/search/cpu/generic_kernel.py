@@ -29,8 +29,8 @@ from itertools import product
 from typing import ClassVar
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.backends import feature_groups, host_processor
-from nonsuch.search.generators.message_plan import (
+from nonsuch.search.cpu.backends import feature_groups, host_processor
+from nonsuch.search.cpu.message_plan import (
     VECTOR_BITS,
     WIDE_VECTOR_BITS,
     PlanCode,
@@ -40,7 +40,7 @@ from nonsuch.search.generators.message_plan import (
     packed,
     word_of_block,
 )
-from nonsuch.search.generators.shaext import sha_block_function
+from nonsuch.search.cpu.shaext import sha_block_function
 from nonsuch.search.llvm import jit
 from nonsuch.search.llvm.vector_ir import (
     Vectors,

@@ -21,8 +21,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
-from nonsuch.search.generators.scan_loop import ScanJob, loop_over_endings, scan_module
-from nonsuch.search.generators.stages import Frames, schedule
+from nonsuch.search.cpu.scan_loop import ScanJob, loop_over_endings, scan_module
+from nonsuch.search.cpu.stages import Frames, schedule
 from nonsuch.search.llvm.vector_ir import (
     Names,
     Vectors,

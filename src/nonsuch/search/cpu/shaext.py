@@ -28,7 +28,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import ClassVar, NamedTuple
 
-from nonsuch.search.generators.scan_loop import job_address, loop_over_endings, scan_module
+from nonsuch.search.cpu.scan_loop import job_address, loop_over_endings, scan_module
 from nonsuch.search.llvm.llvm_text import Code, vector_of
 from nonsuch.search.trace.graph import WORD_SIZE
 from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS

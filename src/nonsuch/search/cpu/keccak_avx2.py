@@ -20,8 +20,8 @@ import functools
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from nonsuch.search.generators.lanes import LaneScan
-from nonsuch.search.generators.scan_loop import scan_module
+from nonsuch.search.cpu.lanes import LaneScan
+from nonsuch.search.cpu.scan_loop import scan_module
 from nonsuch.search.llvm.llvm_text import Value, vector_of
 from nonsuch.search.llvm.vector_ir import Names, vector_attributes, vector_declarations
 from nonsuch.search.trace.graph import Graph, Kind, Operand, Word, is_varying

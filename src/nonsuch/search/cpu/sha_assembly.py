@@ -41,9 +41,9 @@ import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from nonsuch.search.generators.lanes import uniform_vectors
-from nonsuch.search.generators.scan_loop import scan_module
-from nonsuch.search.generators.vector_assembly import (
+from nonsuch.search.cpu.lanes import uniform_vectors
+from nonsuch.search.cpu.scan_loop import scan_module
+from nonsuch.search.cpu.vector_assembly import (
     LANES,
     VECTOR_SIZE,
     Address,

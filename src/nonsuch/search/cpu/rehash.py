@@ -2,7 +2,7 @@
 
 A pool hashes every share that it is shown, 32 a result, and with `hashlib` that is the better part
 of what a result costs. Here the nonces of a result go to one function
-(`generators/rehash_kernel.py`), which hashes eight nonces side by side and compares their ranks.
+(`cpu/rehash_kernel.py`), which hashes eight nonces side by side and compares their ranks.
 
 What it says is a hint: the best of a job is hashed by `hashlib` before the pool sends it, and so is
 all that a miner says before the pool accuses it of a lie.
@@ -14,7 +14,7 @@ import functools
 from collections.abc import Sequence
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.rehash_kernel import ExtremesCode, PreparedPuzzle
+from nonsuch.search.cpu.rehash_kernel import ExtremesCode, PreparedPuzzle
 from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.work.puzzle import Puzzle

@@ -1,0 +1,1 @@
+"""Processors: the writers of their code, the choice between them, and their scanners."""
