@@ -16,8 +16,8 @@ import msgspec
 from playwright.sync_api import Browser, Route, sync_playwright
 from programs import Rate
 
+from nonsuch.search.browser.webassembly import module, plan, script
 from nonsuch.search.measure import Case
-from nonsuch.search.webassembly import module, plan, script
 from nonsuch.web.static import PAGE
 
 ADDRESS = "http://nonsuch.test/mine.html"

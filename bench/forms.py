@@ -29,8 +29,8 @@ from hashes import in_turn, ratio
 import nonsuch
 from nonsuch import Alphabet, Decimal, Hex, Puzzle, Shares, Target
 from nonsuch.search.cache import CACHE_VARIABLE
+from nonsuch.search.choice import KERNEL_WORTH_NONCES
 from nonsuch.search.measure import Case
-from nonsuch.search.scanner_choice import KERNEL_WORTH_NONCES
 from nonsuch.search.searcher import Searcher
 
 FUNCTIONS = "sha256", "sha256d", "sha1", "md5", "blake2s"

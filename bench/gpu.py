@@ -22,8 +22,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from nonsuch.search.code_loader import CodeLoader
-from nonsuch.search.generators.wgsl import Shape
 from nonsuch.search.gpu.webgpu import Adapter
+from nonsuch.search.gpu.wgsl import Shape
 from nonsuch.search.gpus import SHAPE, Gpus, chosen_adapters, open_gpu
 from nonsuch.search.measure import CASES, search_rate
 from nonsuch.search.trace.fields import Field, width_at

@@ -30,7 +30,7 @@ import nonsuch
 from nonsuch import registry
 from nonsuch.extras.play.manifest import is_shipped, menu
 from nonsuch.node import Effect, Event
-from nonsuch.search.generators.javascript import block_source
+from nonsuch.search.browser.javascript import block_source
 
 # A wheel with compiled code works only with a Pyodide of the same Python and platform. So change
 # these together; the message of a failed build has the new digest.

@@ -11,8 +11,8 @@ import msgspec
 import pytest
 from playwright.sync_api import Browser, Page, Route
 
+from nonsuch.search.browser.webassembly import module, plan, script, shader
 from nonsuch.search.searcher import search
-from nonsuch.search.webassembly import module, plan, script, shader
 from nonsuch.work import presets
 from nonsuch.work.goals import Shares
 from nonsuch.work.nonce import Hex

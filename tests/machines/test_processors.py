@@ -8,7 +8,7 @@ import pytest
 from nonsuch.cli.commands import up
 from nonsuch.fleets.processes import NODES_MAX
 from nonsuch.search import machine
-from nonsuch.search.scanner_choice import threads_or_default
+from nonsuch.search.choice import threads_or_default
 from nonsuch.support.system.resource_limits import SLURM_VARIABLE, processor_count
 from tests.machines.models import LIMITING_VARIABLES, NO_QUOTA, Machine, python
 from tests.manual.test_readme import ROOT

@@ -74,7 +74,7 @@ def test_other_users_of_llvmlite_keep_their_kind_of_pointers():
         "from llvmlite import binding, ir\n"
         "print(ir.IntType(8).as_pointer(), binding.parse_assembly('declare void @f(i8*)'))\n"
     )
-    ours = "from nonsuch.search.generators import jit; jit.parse('declare void @f(ptr)')\n"
+    ours = "from nonsuch.search.llvm import jit; jit.parse('declare void @f(ptr)')\n"
     alone = run_python(theirs).stdout
     assert run_python(ours + theirs).stdout == alone
     assert run_python(theirs + ours + theirs).stdout == 2 * alone

@@ -6,10 +6,10 @@ import pytest
 
 from nonsuch import Alphabet, Decimal, First, Halt, Hex, Lowest, Puzzle, Raw, Shares, Target
 from nonsuch.errors import KernelUnavailable
+from nonsuch.search.choice import ScannerChoice
 from nonsuch.search.cpu import backends
 from nonsuch.search.cpu.backends import BACKENDS, Calibration, Kernel, compiled_scan, host_processor
 from nonsuch.search.llvm.jit import Processor, calls_observed
-from nonsuch.search.scanner_choice import ScannerChoice
 from nonsuch.search.scanners import NO_LIMIT, StemScanner, hits_of
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace import endings

@@ -11,7 +11,7 @@ import pytest
 import nonsuch
 from nonsuch import Halt, KernelUnavailable, LocalError, Mask, Puzzle, Shares, Target
 from nonsuch.live.checkpoints import key_of
-from nonsuch.search import webassembly
+from nonsuch.search.browser import webassembly
 from nonsuch.search.cpu.backends import available_backends
 from nonsuch.search.cpu.rehash_kernel import ExtremesCode
 from nonsuch.search.scanners import GeneralScanner

@@ -8,7 +8,7 @@ from functools import cache
 import pytest
 
 from nonsuch import Alphabet, Halt, Puzzle, Shares, Target, presets, search
-from nonsuch.search import code_loader, scanner_choice
+from nonsuch.search import choice, code_loader
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.cpu import backends
 from nonsuch.search.cpu.backends import Calibration
@@ -55,7 +55,7 @@ class Machine:
         self._monkeypatch.setattr(backends, "_calibrations", {})
         self._monkeypatch.setattr(backends, "_measured_again", cache(backends._Trial.measured))
         self.loader = code_loader._KernelLoader()
-        self._monkeypatch.setattr(scanner_choice, "kernels", self.loader)
+        self._monkeypatch.setattr(choice, "kernels", self.loader)
 
     def search(self, seconds, nonces=10**8, ahead=10**10):
         """The kernel after some stripes, and one more when this time has passed."""

@@ -15,7 +15,7 @@ import pytest
 
 from nonsuch import Alphabet, First, Halt, Hex, Lowest, Mask, Puzzle, Raw, Shares, Target, search
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import machine, scanner_choice, searcher
+from nonsuch.search import choice, machine, searcher
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.llvm.jit import calls_observed
 from nonsuch.search.scrypt import code as scrypt
@@ -232,7 +232,7 @@ def test_litecoins_first_block_is_found_with_one_hash_by_hashlib(checked):
 def test_only_a_long_search_gets_the_code_and_does_not_wait_for_it(monkeypatch):
     asked, searched, halt = threading.Event(), threading.Event(), Halt()
     loader = CodeLoader(lambda _: (asked.set(), searched.wait(60)))
-    monkeypatch.setattr(scanner_choice, "scrypt_code", loader)
+    monkeypatch.setattr(choice, "scrypt_code", loader)
     search(USUAL, range(20), Lowest())
     assert not loader.is_loading
     search(USUAL, range(10**9), Lowest(), halt=halt, progress=lambda now: now.hashes and halt.set())

@@ -28,9 +28,9 @@ from nonsuch import (
     search,
     solve,
 )
-from nonsuch.search import code_loader, scanner_choice
+from nonsuch.search import choice, code_loader
+from nonsuch.search.choice import SHORT_NONCES
 from nonsuch.search.cpu.backends import NO_FEATURES
-from nonsuch.search.scanner_choice import SHORT_NONCES
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace import fields
 from nonsuch.support.basics import once_log
@@ -335,7 +335,7 @@ class Interrupted(Exception):
 
 
 def test_a_processor_gets_at_most_32_threads_of_a_named_function(monkeypatch) -> None:
-    monkeypatch.setattr(scanner_choice, "default_threads", lambda: 2)
+    monkeypatch.setattr(choice, "default_threads", lambda: 2)
     for function, threads in (("sha256", 64), (lambda _data: bytes(32), 1000)):
         puzzle = Puzzle(b"x", hash=function)
         assert Searcher(puzzle, range(2000), Lowest(), threads=1000).threads == threads
@@ -357,7 +357,7 @@ def test_progress_is_reported_while_threads_start_slowly(monkeypatch) -> None:
             halt.set()
 
     monkeypatch.setattr(module, "start_if_allowed", start_slowly)
-    monkeypatch.setattr(scanner_choice.ScannerChoice, "threads_now", lambda *_: 6)
+    monkeypatch.setattr(choice.ScannerChoice, "threads_now", lambda *_: 6)
     search(presets.plain(b"x"), range(2**64), Lowest(), threads=6, progress=report, halt=halt)
     assert reports[0] < reports[-1] == 6
 
@@ -385,7 +385,7 @@ def test_an_interpreter_waits_for_the_compiler_before_it_exits(monkeypatch) -> N
 
     finish_loading()  # One thread compiles at a time.
     # An earlier test may have loaded the same kernel.
-    monkeypatch.setattr(scanner_choice, "kernels", code_loader._KernelLoader())
+    monkeypatch.setattr(choice, "kernels", code_loader._KernelLoader())
     threading.setprofile(note)
     try:
         search(presets.plain(bytes(59)), range(10**7, 11 * 10**6), Lowest(), threads=1)

@@ -8,11 +8,11 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from nonsuch.search.candidates import make_evaluator
+from nonsuch.search.choice import KERNEL_WORTH_NONCES
 from nonsuch.search.cpu.generic_kernel import GeneralCode
 from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
-from nonsuch.search.scanner_choice import KERNEL_WORTH_NONCES
 from nonsuch.search.searcher import Searcher, search
 from nonsuch.work import presets
 from nonsuch.work.goals import Shares

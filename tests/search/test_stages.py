@@ -9,7 +9,7 @@ from itertools import pairwise
 import pytest
 
 from nonsuch import Halt, Puzzle, Raw, Shares, Target, presets
-from nonsuch.search import scanner_choice
+from nonsuch.search import choice
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.cpu import backends
 from nonsuch.search.cpu.backends import BACKENDS, Kernel, compiled_scan, host_processor
@@ -161,7 +161,7 @@ def use(monkeypatch):
     def use_backend(backend):
         loader = CodeLoader(lambda each: Kernel(backend, compiled_scan(each, backend, processor)))
         loader.first, processor = loader, host_processor()
-        monkeypatch.setattr(scanner_choice, "kernels", loader)
+        monkeypatch.setattr(choice, "kernels", loader)
 
     return use_backend
 

@@ -11,7 +11,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.search.webassembly import NONCES_MAX, REST_NONCES_MAX, Portion, module, plan, script
+from nonsuch.search.browser.webassembly import (
+    NONCES_MAX,
+    REST_NONCES_MAX,
+    Portion,
+    module,
+    plan,
+    script,
+)
 from nonsuch.work import presets
 from nonsuch.work.nonce import Alphabet, Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle

@@ -8,10 +8,10 @@ from concurrent.futures import Future, ThreadPoolExecutor
 import pytest
 
 from nonsuch.errors import LocalError, RemoteProtocolError
+from nonsuch.search.browser.webassembly import NONCES_MAX
 from nonsuch.search.engines.distributed_search import PieceDispatcher
 from nonsuch.search.engines.engine import Answer, Piece, perform
 from nonsuch.search.searcher import search
-from nonsuch.search.webassembly import NONCES_MAX
 from nonsuch.web.mining.engine import TabEngine
 from nonsuch.web.mining.messages import CANDIDATES_MAX, TASKS_MAX, BrowserTask, Halt, TaskProgress
 from nonsuch.work import presets

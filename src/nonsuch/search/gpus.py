@@ -28,9 +28,9 @@ from functools import cache, partial
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.code_loader import CodeLoader, after_prefix
 from nonsuch.search.cpu.generic_kernel import GeneralCode
-from nonsuch.search.generators.wgsl import FOUND_MAX, Shape, wgsl_source
 from nonsuch.search.gpu import buffers, webgpu
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
+from nonsuch.search.gpu.wgsl import FOUND_MAX, Shape, wgsl_source
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import Scanner
 from nonsuch.search.trace.fields import Field, radix_of, word_of

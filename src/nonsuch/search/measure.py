@@ -18,12 +18,12 @@ from functools import partial
 from operator import sub
 
 from nonsuch.errors import LocalError
+from nonsuch.search.choice import ScannerChoice
 from nonsuch.search.cpu.backends import Kernel, feature_groups
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import scaled_nonces
 from nonsuch.search.llvm.jit import calls_observed
-from nonsuch.search.scanner_choice import ScannerChoice
 from nonsuch.search.scrypt.code import ScryptCode
 from nonsuch.search.scrypt.scanner import tables_for
 from nonsuch.search.searcher import Searcher

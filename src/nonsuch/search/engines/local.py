@@ -17,6 +17,7 @@ from concurrent import futures
 from concurrent.futures import Executor, Future
 from dataclasses import dataclass, field
 
+from nonsuch.search.choice import threads_or_default
 from nonsuch.search.code_loader import load_kernel
 from nonsuch.search.engines.engine import HALTED_MAX, halt_here, job_of
 from nonsuch.search.engines.resilient_executor import LOSSES_MAX
@@ -24,7 +25,6 @@ from nonsuch.search.findings import Outcome
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
-from nonsuch.search.scanner_choice import threads_or_default
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.segments import warn_of_slow_way
 from nonsuch.support.basics.bounded_dict import BoundedDict

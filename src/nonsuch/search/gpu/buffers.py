@@ -1,4 +1,4 @@
-"""What a GPU gets and gives back, in the form that its shader has (`generators/wgsl.py`).
+"""What a GPU gets and gives back, in the form that its shader has (`gpu/wgsl.py`).
 
 `ShaderCheck` is a small job with random words, whose candidates are also computed here, word by
 word. A GPU that misses one of them, or finds another, is not used.
@@ -12,8 +12,8 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import chain
 
-from nonsuch.search.generators.wgsl import FOUND_MAX, HEADER, Shape, chunk_words
 from nonsuch.search.gpu.process import Dispatch, Program
+from nonsuch.search.gpu.wgsl import FOUND_MAX, HEADER, Shape, chunk_words
 from nonsuch.search.halt import Halt
 from nonsuch.search.trace.fields import ROW_WORDS, Field, offset_of
 from nonsuch.search.trace.graph import WORD_MASK, WORD_SIZE

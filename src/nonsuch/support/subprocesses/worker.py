@@ -1,8 +1,8 @@
 """A worker: a Python process that carries out calls for this one. This file has both ends.
 
 The engine `processes`, studies and `simulate` use workers through `executor.py`. A hasher
-(`search/cpu/hash_workers.py`) and the process of a GPU (`search/gpu/process.py`) are workers too. Calls
-and replies are pickles, which is safe because both ends are one program of one user.
+(`search/cpu/hash_workers.py`) and the process of a GPU (`search/gpu/process.py`) are workers too.
+Calls and replies are pickles, which is safe because both ends are one program of one user.
 
 **If a worker ends, only its current call is lost.** The caller gets `WorkerLost`, logs the reason,
 and has the work done again: by a new worker, or by the other threads of its search.

@@ -20,10 +20,10 @@ from concurrent.futures import Executor, Future
 from typing import cast
 
 from nonsuch.errors import LocalError, RemoteProtocolError
+from nonsuch.search.browser.webassembly import NONCES_MAX, Plan, Portion, lacks_code, plan
 from nonsuch.search.engines.engine import Answer, Piece, perform
 from nonsuch.search.searcher import leading_word, until_of
 from nonsuch.search.trace.hashes import PORTABLE, algorithm_of
-from nonsuch.search.webassembly import NONCES_MAX, Plan, Portion, lacks_code, plan
 from nonsuch.web.mining.messages import CANDIDATES_MAX, TASKS_MAX, BrowserTask, Halt, TaskProgress
 from nonsuch.work.goals import Goal, Lowest, Shares
 from nonsuch.work.puzzle import Merit, Puzzle

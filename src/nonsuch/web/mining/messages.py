@@ -14,9 +14,9 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
+from nonsuch.search.browser.webassembly import Portion
 from nonsuch.search.engines.distributed_search import OVERDUE_A_SLOT_MAX
 from nonsuch.search.engines.pieces import WINDOW
-from nonsuch.search.webassembly import Portion
 from nonsuch.web.tables import Whole
 
 SLOTS_MAX = 32

@@ -1,7 +1,7 @@
 // @ts-check
 /**
  * Hashes bytes and tries nonces, with `compress` of `sha256.js`. The server generates that script
- * from the same SHA-256 as the code of its own searches (`search/generators/javascript.py`).
+ * from the same SHA-256 as the code of its own searches (`search/browser/javascript.py`).
  *
  * The page imports this file, and its workers load it as a plain script, because many browsers in
  * use have no module workers. So it exports nothing: its functions are in `self.hashing`.

@@ -15,10 +15,10 @@ from collections.abc import Iterator
 import msgspec
 
 from nonsuch.errors import KernelUnavailable, LocalError
+from nonsuch.search.browser.javascript import javascript_source
+from nonsuch.search.browser.simd128 import simd128_module
 from nonsuch.search.code_loader import after_prefix
-from nonsuch.search.generators.javascript import javascript_source
-from nonsuch.search.generators.simd128 import simd128_module
-from nonsuch.search.generators.wgsl import Shape, wgsl_source
+from nonsuch.search.gpu.wgsl import Shape, wgsl_source
 from nonsuch.search.trace.fields import BINARY, DECIMAL, Field, offset_of, width_at
 from nonsuch.search.trace.hashes import PORTABLE
 from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from nonsuch.search.generators.simd128 import KEPT_WORD, input_word
+from nonsuch.search.browser.simd128 import KEPT_WORD, input_word
 from nonsuch.search.trace.c_expressions import expression
 from nonsuch.search.trace.graph import GraphNode, Kind, Operand, Reference
 from nonsuch.search.trace.hashes.sha256 import SHA256
