@@ -45,6 +45,7 @@ from nonsuch.search.llvm import jit
 from nonsuch.search.measure import CASES, Case, hashlib_loop, midstate_loop, search_rate
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field
+from nonsuch.search.trace.graph import Operation, Rotation
 from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.system import processors
@@ -61,17 +62,17 @@ RNDS2_CYCLES = {"znver": 1, "": 2}
 one every cycle (measured on Zen 3), Intel since Ice Lake every second one (uops.info)."""
 
 OPERATIONS = {
-    # name: (instructions, of which shifts) with three-input logic and rotations, and without.
-    "add": ((1, 0), (1, 0)),
-    "xor": ((1, 0), (1, 0)),
-    "and": ((1, 0), (1, 0)),
-    "swap": ((1, 0), (1, 0)),
-    "majority": ((1, 0), (4, 0)),
-    "choose": ((1, 0), (3, 0)),
-    "rotate 0 2 13 22": ((4, 3), (11, 6)),
-    "rotate 0 6 11 25": ((4, 3), (11, 6)),
-    "rotate 3 7 18": ((4, 3), (9, 5)),
-    "rotate 10 17 19": ((4, 3), (9, 5)),
+    # operation: (instructions, of which shifts) with three-input logic and rotations, and without.
+    Operation.ADD: ((1, 0), (1, 0)),
+    Operation.XOR: ((1, 0), (1, 0)),
+    Operation.AND: ((1, 0), (1, 0)),
+    Operation.SWAP: ((1, 0), (1, 0)),
+    Operation.MAJORITY: ((1, 0), (4, 0)),
+    Operation.CHOOSE: ((1, 0), (3, 0)),
+    Rotation(0, (2, 13, 22)): ((4, 3), (11, 6)),
+    Rotation(0, (6, 11, 25)): ((4, 3), (11, 6)),
+    Rotation(3, (7, 18)): ((4, 3), (9, 5)),
+    Rotation(10, (17, 19)): ((4, 3), (9, 5)),
 }
 
 
@@ -338,8 +339,8 @@ def bound_cycles(backend: Backend, layout: Layout) -> float:
     ternary = backend.group == "avx512"
     graph, output = layout.traced(ternary=ternary)
     instructions = shifts = 0
-    for name, count in graph.census(output).items():
-        each, of_which_shifts = OPERATIONS[name][0 if ternary else 1]
+    for operation, count in graph.census(output).items():
+        each, of_which_shifts = OPERATIONS[operation][0 if ternary else 1]
         instructions += count * each
         shifts += count * of_which_shifts
     ports = vector_ports(backend.group)

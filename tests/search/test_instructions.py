@@ -10,6 +10,7 @@ from nonsuch.search.cpu.backends import available_backends
 from nonsuch.search.cpu.lanes import lanes_module
 from nonsuch.search.llvm import jit
 from nonsuch.search.trace.fields import Field
+from nonsuch.search.trace.graph import Operation
 from tests.search.crossing import cross_assembly
 from tests.search.test_algorithms import expected, found
 from tests.search.test_backends import needs_compiler
@@ -49,7 +50,7 @@ def test_only_whole_words_of_padding_in_the_only_block_count_as_zeros(name, leng
 def test_blake2_adds_no_zeros():
     layout = Field(Puzzle(bytes(19), hash="blake2s"), 9).layout
     counts = (layout.traced(zeros=zeros) for zeros in (False, True))
-    with_zeros, without = (graph.census(output)["add"] for graph, output in counts)
+    with_zeros, without = (graph.census(output)[Operation.ADD] for graph, output in counts)
     assert with_zeros - without > 8 * layout.zero_words, "one for each round but the outer two"
 
 

@@ -8,7 +8,17 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from nonsuch.search.trace.graph import WORD_MASK, Graph, Kind, Operand, Reference, parity
+from nonsuch.search.trace.graph import (
+    WORD_MASK,
+    Graph,
+    Input,
+    Kind,
+    Operand,
+    Operation,
+    Reference,
+    Rotation,
+    parity,
+)
 from nonsuch.search.trace.hashes import ALGORITHMS, PORTABLE
 from nonsuch.search.trace.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS
 from nonsuch.search.trace.layouts import Layout
@@ -16,14 +26,14 @@ from nonsuch.search.trace.midstates import last_state, midstate
 from tests.search.edges import digest_of, present
 
 words = st.integers(0, WORD_MASK)
-BIG_SIGMA1, SMALL_SIGMA0 = "rotate 0 6 11 25", "rotate 3 7 18"
+BIG_SIGMA1, SMALL_SIGMA0 = Rotation(0, (6, 11, 25)), Rotation(3, (7, 18))
 
 
 def rotate(word: int, count: int) -> int:
     return (word >> count | word << (32 - count)) & WORD_MASK
 
 
-def evaluate(graph: Graph, output: Reference, inputs: Mapping[str, int]) -> int:
+def evaluate(graph: Graph, output: Reference, inputs: Mapping[Input, int]) -> int:
     """Run a graph, one node after the other, the way generated code does."""
     values: dict[int, int] = {}
 
@@ -39,30 +49,29 @@ def evaluate(graph: Graph, output: Reference, inputs: Mapping[str, int]) -> int:
     return values[output.node]
 
 
-def operate(operation: str, x: list[int]) -> int:
-    match operation.split()[0]:
-        case "add":
+def operate(operation: Operation | Rotation, x: list[int]) -> int:
+    match operation:
+        case Operation.ADD:
             return x[0] + x[1] & WORD_MASK
-        case "xor":
+        case Operation.XOR:
             return x[0] ^ x[1]
-        case "and":
+        case Operation.AND:
             return x[0] & x[1]
-        case "parity":
+        case Operation.PARITY:
             return x[0] ^ x[1] ^ x[2]
-        case "or":
+        case Operation.OR:
             return x[0] | x[1]
-        case "choose":
+        case Operation.CHOOSE:
             return (x[0] & x[1]) ^ (~x[0] & x[2])
-        case "majority":
+        case Operation.MAJORITY:
             return (x[0] & x[1]) ^ (x[0] & x[2]) ^ (x[1] & x[2])
-        case "rotate":
-            shift, *counts = map(int, operation.split()[1:])
+        case Rotation(shift, counts):
             total = x[0] >> shift if shift else 0
             for count in counts:
                 total ^= rotate(x[0], count)
             return total
         case _:
-            assert operation == "swap"
+            assert operation is Operation.SWAP
             return struct.unpack("<I", struct.pack(">I", x[0]))[0]
 
 
@@ -118,12 +127,12 @@ def test_a_traced_word_is_hashlibs_word(ternary, name, last_word, message, vary,
     algorithm = ALGORITHMS["sha256" if double else name]
     numbers = [*algorithm.words_of(message[64:] + algorithm.pad(len(message))), len(message)]
     state = midstate(algorithm, message[:64])
-    inputs = {f"state {index}": word for index, word in enumerate(state)}
+    inputs = {Input("state", index): word for index, word in enumerate(state)}
     for index, part in zip(sorted(vary), low, strict=False):
         numbers[index] = numbers[index] - part & WORD_MASK
-        inputs[f"low {index}"] = part
-    inputs |= {f"message {index}": word for index, word in enumerate(numbers)}
-    inputs["offset 0"] = offset
+        inputs[Input("low", index)] = part
+    inputs |= {Input("message", index): word for index, word in enumerate(numbers)}
+    inputs[Input("offset", 0)] = offset
     layout = Layout(len(numbers) // 16, (*vary,), double, last_word, bool(offset), 1, algorithm)
 
     digest = hashlib.new(algorithm.name, message).digest()
@@ -140,9 +149,9 @@ def census(*fields, ternary=False):
 @pytest.mark.parametrize(("blocks", "double"), [(1, False), (2, False), (1, True)])
 def test_an_offset_costs_the_loop_nothing_unless_the_word_is_reversed(blocks, double) -> None:
     plain, shifted = (census(blocks, (3,), double, True, flag) for flag in (False, True))
-    assert shifted - plain == {"add": 1}
+    assert shifted - plain == {Operation.ADD: 1}
     graph, output = Layout(blocks, (3,), double, False).traced()
-    (offset,) = (index for index, node in enumerate(graph.nodes) if node.operation == "offset 0")
+    (offset,) = (index for index, node in enumerate(graph.nodes) if node.operation == ("offset", 0))
     live = (graph.nodes[index] for index in graph.live(output))
     users = {node.kind for node in live if Reference(Kind.UNIFORM, offset) in node.operands}
     assert users == {Kind.UNIFORM}
@@ -151,7 +160,7 @@ def test_an_offset_costs_the_loop_nothing_unless_the_word_is_reversed(blocks, do
 def test_early_words_and_constants_cost_the_loop_nothing() -> None:
     """A nonce in word 12 leaves twelve rounds and much of the schedule outside the loop."""
     early, late = (census(1, (word,), False, False) for word in (0, 12))
-    assert late["choose"] == early["choose"] - 12
+    assert late[Operation.CHOOSE] == early[Operation.CHOOSE] - 12
     assert late[SMALL_SIGMA0] < early[SMALL_SIGMA0]
 
 
@@ -162,19 +171,19 @@ def test_the_last_word_saves_three_rounds() -> None:
 
 def test_ternary_logic_makes_a_majority_one_operation() -> None:
     counts = census(1, (3,), False, False, ternary=True)
-    assert counts["majority"] > 50
-    assert counts["xor"] == counts["and"] == 0
+    assert counts[Operation.MAJORITY] > 50
+    assert counts[Operation.XOR] == counts[Operation.AND] == 0
 
 
 def test_equal_operations_are_one_node() -> None:
     graph = Graph()
-    x, y = graph.input(Kind.UNIFORM, "state 0"), graph.input(Kind.VARYING, "low 0")
+    x, y = graph.input(Kind.UNIFORM, "state"), graph.input(Kind.VARYING, "low")
     assert x ^ y == y ^ x
     assert (x + y).operand() == (y + x).operand()
 
 
 def test_the_uniform_words_of_a_parity_cost_the_loop_one_operation() -> None:
     graph = Graph()
-    uniform = [graph.input(Kind.UNIFORM, f"state {index}") for index in range(3)]
-    result = parity(graph.input(Kind.VARYING, "low 0"), *uniform)
-    assert graph.census(result.operand()) == {"xor": 1}
+    uniform = [graph.input(Kind.UNIFORM, "state", index) for index in range(3)]
+    result = parity(graph.input(Kind.VARYING, "low"), *uniform)
+    assert graph.census(result.operand()) == {Operation.XOR: 1}

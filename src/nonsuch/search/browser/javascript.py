@@ -15,7 +15,7 @@ from collections.abc import Sequence
 
 from nonsuch.search.browser.simd128 import KEPT_WORD, input_word
 from nonsuch.search.trace.c_expressions import expression
-from nonsuch.search.trace.graph import GraphNode, Kind, Operand, Reference
+from nonsuch.search.trace.graph import GraphNode, Input, Kind, Operand, Operation, Reference
 from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.search.trace.layouts import Layout, trace_block
 
@@ -125,11 +125,11 @@ class _ScriptWriter:
 
 def _node_text(node: GraphNode, layout: Layout) -> str:
     operands = [_operand_text(operand) for operand in node.operands]
-    if not operands:
-        lane = " + lane" if node.operation.startswith("low ") else ""
+    if isinstance(node.operation, Input):
+        lane = " + lane" if node.operation.source == "low" else ""
         return f"words[{input_word(node.operation, layout)}{lane}]"
     text = expression(node.operation, operands, ">>>")
-    return f"{text} | 0" if node.operation == "add" else text
+    return f"{text} | 0" if node.operation is Operation.ADD else text
 
 
 def _operand_text(operand: Operand) -> str:

@@ -33,11 +33,14 @@ from nonsuch.search.trace.graph import (
     WORD_SIZE,
     Graph,
     GraphNode,
+    Input,
     Kind,
+    Loop,
+    LoopResult,
     Operand,
+    Operation,
     Reference,
     Rotation,
-    rotation_of,
 )
 from nonsuch.search.trace.layouts import Layout
 
@@ -83,18 +86,23 @@ def _simd_op(opcode: int) -> bytes:
 _LOAD, _LOAD_SPREAD, _VECTOR_CONSTANT = map(_simd_op, (0x00, 0x09, 0x0C))
 _SPREAD, _SELECT, _NOT_ABOVE, _MASK = map(_simd_op, (0x11, 0x52, 0x3E, 0xA4))
 _LEFT, _RIGHT, _XOR, _OR = map(_simd_op, (0xAB, 0xAD, 0x51, 0x50))
-_OPERATIONS = {"add": _simd_op(0xAE), "xor": _XOR, "and": _simd_op(0x4E), "or": _OR}
+_OPERATIONS = {
+    Operation.ADD: _simd_op(0xAE),
+    Operation.XOR: _XOR,
+    Operation.AND: _simd_op(0x4E),
+    Operation.OR: _OR,
+}
 _SHUFFLE = _simd_op(0x0D)
 _SWAPPED = bytes(4 * lane + 3 - byte for lane in range(_LANES) for byte in range(4))
 """The indices of the bytes of four words, each word the other way round."""
 
 
-def input_word(name: str, layout: Layout) -> int:
+def input_word(read: Input, layout: Layout) -> int:
     """Where in memory an input of the graph lies; for `low`, where its table begins."""
-    source, index = name.split()
+    source, number = read
     if source == "low":
-        return _TABLE_WORDS * (1 + layout.vary.index(int(index)))
-    return _FIRST_WORDS[source] + int(index)
+        return _TABLE_WORDS * (1 + layout.vary.index(number))
+    return _FIRST_WORDS[source] + number
 
 
 def simd128_module(layout: Layout) -> bytes:
@@ -176,10 +184,7 @@ class _ScanWriter:
     def _emit_nodes(self, indices: Iterable[int]) -> None:
         for index in indices:
             node = self._nodes[index]
-            if node.operands:
-                self._emit_operation(node)
-            else:
-                self._emit_input_load(node)
+            self._emit_node(node)
             self._release_locals(index, node)
             result = self._free.pop() if self._free else self._new_local()
             self._locals[Reference(node.kind, index)] = result
@@ -199,26 +204,32 @@ class _ScanWriter:
         self._locals_count += 1
         return _encode_leb128(self._locals_count - 1)
 
-    def _emit_input_load(self, node: GraphNode) -> None:
-        address = _encode_leb128(WORD_SIZE * input_word(node.operation, self._layout))
-        if node.kind is Kind.UNIFORM:
+    def _emit_input_load(self, read: Input, kind: Kind) -> None:
+        address = _encode_leb128(WORD_SIZE * input_word(read, self._layout))
+        if kind is Kind.UNIFORM:
             self._append_code(_CONSTANT, b"\0", _LOAD_SPREAD, b"\2", address)
         else:
             self._append_code(_GET, _LANE, _CONSTANT, b"\2", _SHIFT_LEFT, _LOAD, b"\2", address)
 
-    def _emit_operation(self, node: GraphNode) -> None:
-        if rotation := rotation_of(node.operation):
-            self._emit_rotations(rotation, node.operands[0])
-        elif node.operation == "swap":
-            self._push_operands(*node.operands, *node.operands)
-            self._append_code(_SHUFFLE, _SWAPPED)
-        elif node.operation == "choose":
-            e, f, g = node.operands
-            self._push_operands(f, g, e)
-            self._append_code(_SELECT)
-        else:
-            self._push_operands(*node.operands)
-            self._append_code(_OPERATIONS[node.operation])
+    def _emit_node(self, node: GraphNode) -> None:
+        kind, operation, operands = node
+        match operation:
+            case Input():
+                self._emit_input_load(operation, kind)
+            case Rotation():
+                self._emit_rotations(operation, operands[0])
+            case Operation.ADD | Operation.XOR | Operation.AND | Operation.OR:
+                self._push_operands(*operands)
+                self._append_code(_OPERATIONS[operation])
+            case Operation.SWAP:
+                self._push_operands(*operands, *operands)
+                self._append_code(_SHUFFLE, _SWAPPED)
+            case Operation.CHOOSE:
+                e, f, g = operands
+                self._push_operands(f, g, e)
+                self._append_code(_SELECT)
+            case Operation.MAJORITY | Operation.PARITY | Loop() | LoopResult():
+                raise AssertionError(f"a graph without ternary logic and loops has no {operation}")
 
     def _emit_rotations(self, rotation: Rotation, word: Operand) -> None:
         first, *others = rotation.counts

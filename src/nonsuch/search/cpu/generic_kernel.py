@@ -243,6 +243,6 @@ def _emit_store_hits(code: PlanCode, first: str, count: str, total: str, outer: 
 def _emit_leading_word(code: PlanCode) -> str:
     algorithm, graph = code.algorithm, Graph(bits=code.bits)
     state = graph.inputs(Kind.VARYING, "state", len(algorithm.initial))
-    little, offset = (graph.input(Kind.UNIFORM, f"{name} 0") for name in ("little", "offset"))
+    little, offset = (graph.input(Kind.UNIFORM, name) for name in ("little", "offset"))
     word = in_rank_order(little.choose(last_bytes(algorithm, state), first_bytes(algorithm, state)))
     return code.write(graph, [(word + offset).operand()], code.read)[0][0]

@@ -24,7 +24,7 @@ from nonsuch.search.cpu.lanes import LaneScan
 from nonsuch.search.cpu.scan_loop import scan_module
 from nonsuch.search.llvm.llvm_text import Value, vector_of
 from nonsuch.search.llvm.vector_ir import Names, vector_attributes, vector_declarations
-from nonsuch.search.trace.graph import Graph, Kind, Operand, Word, is_varying
+from nonsuch.search.trace.graph import Graph, Kind, Operand, Operation, Word, is_varying
 from nonsuch.search.trace.hashes import keccak
 from nonsuch.search.trace.hashes.algorithm import WordBlock
 from nonsuch.search.trace.layouts import Layout
@@ -198,7 +198,7 @@ class _SlicedScan(LaneScan):
             other = self.shuffle(self.vector, lanes, "poison", others)
             operands = other, other, vector_of(counts, _BITS)
             other = self._intrinsic(f"llvm.fshr.v{BATCH}i64", operands)
-            lanes = self._emit_operation("choose", (vector_of(kept, _BITS), lanes, other))
+            lanes = self._emit_operation(Operation.CHOOSE, (vector_of(kept, _BITS), lanes, other))
         return lanes
 
 

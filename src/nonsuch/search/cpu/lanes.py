@@ -33,10 +33,12 @@ from nonsuch.search.trace.graph import (
     WORD_BITS,
     WORD_SIZE,
     Graph,
+    Input,
     Kind,
     Loop,
     Operand,
     Reference,
+    is_input,
     is_varying,
 )
 from nonsuch.search.trace.hashes.sha256 import ROUNDS, SHA256
@@ -122,15 +124,14 @@ class LaneScan(Vectors):
     def emit(self, nodes: Iterable[int]) -> None:
         """Write these nodes. The operands of each must have been written before it."""
         for index in nodes:
-            kind, operation, operands = self._graph.nodes[index]
+            kind, operation, _ = self._graph.nodes[index]
             self.lines = self.uniform if kind is Kind.UNIFORM else self.varying
             if index in self._tabled:
                 self._written[index] = self._load_from_table(self._tabled.index(index))
-            elif operands:
-                self._written[index] = self.node(self._graph, index, self.name)
+            elif isinstance(operation, Input):
+                self._written[index] = self._load_input(*operation)
             else:
-                source, number = operation.split()
-                self._written[index] = self._load_input(source, int(number))
+                self._written[index] = self.node(self._graph, index, self.name)
 
     def low_lanes(self, output: Reference) -> str:
         """Write all that the output needs. Returns a bit for each lane: whether a word is low."""
@@ -296,7 +297,7 @@ class _VersionsScan(_StagedScan):
         own = self._own = dict[int, list[int]]()
         for index in sorted(needed):
             used = [ref.node for ref in nodes[index].operands if isinstance(ref, Reference)]
-            if nodes[index].operation.startswith("state ") or any(node in own for node in used):
+            if is_input(nodes[index], "state") or any(node in own for node in used):
                 own[index] = used
         self.emit(index for index in needed if index not in own)
         uniform = [index for index in own if nodes[index].kind is Kind.UNIFORM]

@@ -294,5 +294,5 @@ def block_end(code: Code, algorithm: Algorithm, block: str) -> str:
 
 def in_rank_order(word: Word) -> Word:
     """A word of a digest, with its hex digits in the order of the plan; inverted for `highest`."""
-    word ^= word.graph.input(Kind.UNIFORM, "highest 0")
-    return word.graph.input(Kind.UNIFORM, "backwards 0").choose(digits_exchanged(word), word)
+    word ^= word.graph.input(Kind.UNIFORM, "highest")
+    return word.graph.input(Kind.UNIFORM, "backwards").choose(digits_exchanged(word), word)

@@ -52,7 +52,7 @@ from nonsuch.search.cpu.vector_assembly import (
     Vector,
 )
 from nonsuch.search.llvm.vector_ir import vector_attributes, vector_declarations
-from nonsuch.search.trace.graph import WORD_SIZE, Graph, Operand, is_varying
+from nonsuch.search.trace.graph import WORD_SIZE, Graph, Input, Operand, is_varying
 from nonsuch.search.trace.hashes.sha256 import INITIAL_STATE
 from nonsuch.search.trace.layouts import LOW_DIGITS, Layout
 
@@ -261,7 +261,7 @@ class _Pass:
 
         message, digest = (LaneCode(sums.graph, self.table.repeated, is_avx512) for _ in range(2))
         for word, register in zip(layout.vary, _LOWS, strict=False):
-            message.inputs[f"low {word}"] = Address(register, 0)
+            message.inputs[Input("low", word)] = Address(register, 0)
         self._blocks = [self._store_w_plus_k(message, block, self.message) for block in sums.blocks]
         if layout.double:
             self._digests = self.digest.new.take(LANES * _STATE_SIZE)
@@ -309,7 +309,7 @@ class _Pass:
                 two = code.binary(unpack, a, b), code.binary(unpack, c, d)
                 words += [code.binary("vpunpcklqdq", *two), code.binary("vpunpckhqdq", *two)]
         for index, word in zip(_ARRANGED, words, strict=True):
-            code.inputs[f"digest {index}"] = word
+            code.inputs[Input("digest", index)] = word
 
     # The SHA unit.
 

@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from nonsuch.search.llvm.vector_ir import Names, Vectors
-from nonsuch.search.trace.graph import Graph, rotation_of
+from nonsuch.search.trace.graph import Graph, Rotation
 
 
 def schedule(graph: Graph, sources: Mapping[int, Sequence[int]], stages: int) -> dict[int, int]:
@@ -29,8 +29,8 @@ def schedule(graph: Graph, sources: Mapping[int, Sequence[int]], stages: int) ->
     """
     height = dict.fromkeys(sources, 0)  # The instructions on the longest way to the result.
     for index in reversed([*sources]):
-        rotation = rotation_of(graph.nodes[index].operation)
-        height[index] += 2 if rotation and len(rotation.counts) > 1 else 1
+        operation = graph.nodes[index].operation
+        height[index] += 2 if isinstance(operation, Rotation) and len(operation.counts) > 1 else 1
         for source in sources[index]:
             height[source] = max(height[source], height[index])
     depth = -(-max(height.values()) // stages)

@@ -18,9 +18,12 @@ from nonsuch.search.trace.graph import (
     WORD_BITS,
     WORD_SIZE,
     Graph,
+    Input,
+    NodeOperation,
     Operand,
+    Operation,
+    Rotation,
     is_varying,
-    rotation_of,
 )
 
 LANES = 8
@@ -82,7 +85,7 @@ class LaneCode:
     def __init__(
         self, graph: Graph, uniform: Callable[[Operand], Address], is_avx512: bool
     ) -> None:
-        self.inputs: dict[str, Vector] = {}
+        self.inputs: dict[Input, Vector] = {}
         self._graph = graph
         self._uniform = uniform
         self._is_avx512 = is_avx512
@@ -99,16 +102,15 @@ class LaneCode:
             self._computed[operand.node] = self._emit_node(operation, [*map(self.word, operands)])
         return self._computed[operand.node]
 
-    def _emit_node(self, name: str, operands: Sequence[Vector]) -> Vector:
-        if not operands:
-            return self.inputs[name]
-        if name == "add":
+    def _emit_node(self, operation: NodeOperation, operands: Sequence[Vector]) -> Vector:
+        if isinstance(operation, Input):
+            return self.inputs[operation]
+        if operation is Operation.ADD:
             # Only the last operand can be read from memory, and the older one is more likely there.
             older, newer = sorted(operands, key=lambda v: v if isinstance(v, int) else -1)
             return self.binary("vpaddd", newer, older)
-        rotation = rotation_of(name)
-        assert rotation is not None, "the SHA instructions do the rounds"
-        return self._emit_sigma(operands[0], rotation.counts, rotation.shift)
+        assert isinstance(operation, Rotation), "the SHA instructions do the rounds"
+        return self._emit_sigma(operands[0], operation.counts, operation.shift)
 
     def _emit_sigma(self, word: Vector, counts: Sequence[int], shift: int) -> Vector:
         total = self._emit_shift("vpsrld", word, shift)

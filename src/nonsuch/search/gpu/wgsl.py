@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 from nonsuch.search.trace.c_expressions import expression
 from nonsuch.search.trace.fields import ROW_WORDS
-from nonsuch.search.trace.graph import GraphNode, Kind, Operand
+from nonsuch.search.trace.graph import GraphNode, Input, Kind, Operand
 from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.trace.layouts import Layout
 
@@ -95,15 +95,15 @@ def wgsl_source(layout: Layout, shape: Shape) -> str:
 
 
 def _node_text(node: GraphNode, layout: Layout) -> str:
-    if not node.operands:
+    if isinstance(node.operation, Input):
         return _input_expression(node.operation, layout)
     return expression(node.operation, [*map(_operand_text, node.operands)], ">>", "u")
 
 
-def _input_expression(operation: str, layout: Layout) -> str:
-    source, index = operation.split()
+def _input_expression(read: Input, layout: Layout) -> str:
+    source, index = read
     if source == "low":
-        return f"low[{layout.vary.index(int(index))}u * stride + lane]"
+        return f"low[{layout.vary.index(index)}u * stride + lane]"
     if source == "offset":
         return source
     if source == "state":
@@ -111,7 +111,7 @@ def _input_expression(operation: str, layout: Layout) -> str:
     digits = "0u"
     for k in range(ROW_WORDS):
         digits = f"select({digits}, digits{k}, row_word + {k}u == {index}u)"
-    return f"job[chunk + {len(layout.algorithm.initial) + int(index)}u] + {digits}"
+    return f"job[chunk + {len(layout.algorithm.initial) + index}u] + {digits}"
 
 
 def _operand_text(operand: Operand) -> str:

@@ -15,13 +15,16 @@ from collections.abc import Callable, Sequence
 
 from nonsuch.search.llvm.llvm_text import Code, vector_of
 from nonsuch.search.trace.graph import (
+    TRUTH_TABLES,
     WORD_BITS,
     Graph,
+    Input,
     Loop,
+    LoopResult,
     Operand,
+    Operation,
     Reference,
     Rotation,
-    rotation_of,
 )
 from nonsuch.search.trace.hashes.algorithm import Algorithm
 from nonsuch.search.trace.layouts import trace_block
@@ -32,7 +35,6 @@ Names = list[str]
 Read = Callable[[str, int], Names]
 """Writes the code for an input, of which it gets the two parts of the name: "state" and 3."""
 
-_TRUTH_TABLES = {"majority": 0xE8, "parity": 0x96}
 _TERNARY_LOGIC = {32: "llvm.x86.avx512.pternlog.d.512", 64: "llvm.x86.avx512.pternlog.q.512"}
 _FLOATS = {32: "float", 64: "double"}
 
@@ -72,8 +74,9 @@ class Vectors(Code):
             if isinstance(operand, int):
                 return [self.constant(operand)] * self.ways
             if operand not in names:
-                source, index = graph.nodes[operand.node].operation.split()
-                names[operand] = read(source, int(index))
+                operation = graph.nodes[operand.node].operation
+                assert isinstance(operation, Input), "all other nodes are written before their use"
+                names[operand] = read(*operation)
             return names[operand]
 
         for index in graph.live(*outputs):
@@ -88,10 +91,11 @@ class Vectors(Code):
     def node(self, graph: Graph, index: int, name: Callable[[Operand], Names]) -> Names:
         """Write one node that is no input. `name` knows its operands."""
         _, operation, operands = graph.nodes[index]
-        if operation in graph.loops:
-            return self._emit_loop(graph.loops[operation], operands, name)
-        if operation.startswith("result "):
-            return self._ways_of(name(operands[0]), int(operation.split()[1]))
+        if isinstance(operation, Loop):
+            return self._emit_loop(operation, operands, name)
+        if isinstance(operation, LoopResult):
+            return self._ways_of(name(operands[0]), operation.number)
+        assert not isinstance(operation, Input), "the caller reads it"
         ways = [*zip(*map(name, operands), strict=True)]
         results = {way: self._emit_operation(operation, way) for way in dict.fromkeys(ways)}
         return [results[way] for way in ways]
@@ -145,19 +149,22 @@ class Vectors(Code):
     def _ways_of(self, names: Names, word: int) -> Names:
         return names[word * self.ways : (word + 1) * self.ways]
 
-    def _emit_operation(self, name: str, operands: Sequence[str]) -> str:
-        if rotation := rotation_of(name):
-            return self._emit_rotation(rotation, *operands)
-        if name == "swap":
-            return self._intrinsic(f"llvm.bswap.v{self.lanes}{self.word}", operands)
-        if name == "choose":
-            e, f, g = operands
-            return self._emit_op("xor", g, self._emit_op("and", e, self._emit_op("xor", f, g)))
-        if name in _TRUTH_TABLES:
-            table = f", i32 {_TRUTH_TABLES[name]}"
-            return self._intrinsic(_TERNARY_LOGIC[self.bits], operands, table)
-        result = self._emit_op(name, *operands)
-        return self._emit_fence(result) if name == "add" else result
+    def _emit_operation(self, operation: Operation | Rotation, operands: Sequence[str]) -> str:
+        match operation:
+            case Rotation():
+                return self._emit_rotation(operation, *operands)
+            case Operation.ADD:
+                return self._emit_fence(self._emit_op("add", *operands))
+            case Operation.XOR | Operation.AND | Operation.OR:
+                return self._emit_op(operation.value, *operands)
+            case Operation.SWAP:
+                return self._intrinsic(f"llvm.bswap.v{self.lanes}{self.word}", operands)
+            case Operation.CHOOSE:
+                e, f, g = operands
+                return self._emit_op("xor", g, self._emit_op("and", e, self._emit_op("xor", f, g)))
+            case Operation.MAJORITY | Operation.PARITY:
+                table = f", i32 {TRUTH_TABLES[operation]}"
+                return self._intrinsic(_TERNARY_LOGIC[self.bits], operands, table)
 
     def _emit_rotation(self, rotation: Rotation, word: str) -> str:
         function = f"llvm.fshr.v{self.lanes}{self.word}"

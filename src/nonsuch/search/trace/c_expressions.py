@@ -4,33 +4,48 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from nonsuch.search.trace.graph import WORD_BITS, Rotation, rotation_of
+from nonsuch.search.trace.graph import (
+    WORD_BITS,
+    Input,
+    Loop,
+    LoopResult,
+    NodeOperation,
+    Operation,
+    Rotation,
+)
 
-_SIGNS = {"add": "+", "xor": "^", "and": "&", "or": "|"}
+_SIGNS = {Operation.ADD: " + ", Operation.AND: " & ", Operation.OR: " | "}
 
 
 def expression(
-    operation: str, operands: Sequence[str], right: str, unit: str = "", bits: int = WORD_BITS
+    operation: NodeOperation,
+    operands: Sequence[str],
+    right: str,
+    unit: str = "",
+    bits: int = WORD_BITS,
 ) -> str:
-    """An operation on words without sign, as a text.
+    """An operation on words of `bits` bits without sign, as a text.
 
     `right` is the operator that shifts to the right and fills up with zeros, and `unit` what
-    follows the number of bits. Only words of 32 `bits` can be swapped.
+    follows the number of bits.
     """
-    if rotation := rotation_of(operation):
-        return _rotation_text(rotation, operands[0], right, unit, bits)
-    if operation == "swap":
-        return _byte_swap_text(operands[0], right, unit)
-    if operation == "choose":
-        e, f, g = operands
-        return f"{g} ^ ({e} & ({f} ^ {g}))"
-    if operation == "majority":
-        a, b, c = operands
-        return f"({a} & {b}) | ({c} & ({a} | {b}))"
-    if operation == "parity":
-        return " ^ ".join(operands)
-    first, second = operands
-    return f"{first} {_SIGNS[operation]} {second}"
+    match operation:
+        case Rotation():
+            return _rotation_text(operation, operands[0], right, unit, bits)
+        case Operation.ADD | Operation.AND | Operation.OR:
+            return _SIGNS[operation].join(operands)
+        case Operation.XOR | Operation.PARITY:
+            return " ^ ".join(operands)
+        case Operation.SWAP:
+            return _byte_swap_text(operands[0], right, unit)
+        case Operation.CHOOSE:
+            e, f, g = operands
+            return f"{g} ^ ({e} & ({f} ^ {g}))"
+        case Operation.MAJORITY:
+            a, b, c = operands
+            return f"({a} & {b}) | ({c} & ({a} | {b}))"
+        case Input() | Loop() | LoopResult():
+            raise AssertionError(f"{operation} is not an expression")
 
 
 def _byte_swap_text(word: str, right: str, unit: str) -> str:

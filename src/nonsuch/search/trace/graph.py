@@ -31,7 +31,7 @@ import functools
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from enum import Enum
+from enum import Enum, StrEnum, auto
 from operator import xor
 from typing import NamedTuple, TypeGuard
 
@@ -41,41 +41,74 @@ WORD_MASK = 0xFFFFFFFF
 """The words of tables, jobs and limits. A graph may have words of 64 bits."""
 
 
+class Operation(StrEnum):
+    """What a node computes from its operands, unless it is a `Rotation`.
+
+    A writer uses `match`, so the type checker finds an operation that it lacks.
+    """
+
+    ADD = auto()
+    XOR = auto()
+    AND = auto()
+    OR = auto()
+    SWAP = auto()
+    CHOOSE = auto()
+    MAJORITY = auto()
+    PARITY = auto()
+
+
+_COMMUTING = frozenset({Operation.ADD, Operation.XOR, Operation.AND, Operation.OR})
+_KEPT_BY_ZERO = frozenset({Operation.ADD, Operation.XOR})
+
+TRUTH_TABLES = {Operation.CHOOSE: 0xCA, Operation.MAJORITY: 0xE8, Operation.PARITY: 0x96}
+"""For an instruction that computes any function of three bits."""
+
+
 class Rotation(NamedTuple):
     """The exclusive or of one word, rotated to the right by each count and shifted by `shift`.
 
-    A `shift` of 0 stands for no such term. The operation's name is `rotate SHIFT COUNT …`.
+    A `shift` of 0 stands for no such term.
     """
 
     shift: int
     counts: tuple[int, ...]
 
 
-@functools.cache
-def rotation_of(operation: str) -> Rotation | None:
-    """The rotation that an operation is; None if it is another operation."""
-    name, *numbers = operation.split()
-    return Rotation(int(numbers[0]), (*map(int, numbers[1:]),)) if name == "rotate" else None
+class Input(NamedTuple):
+    """What a node without operands reads, such as word 3 of the `state`."""
+
+    source: str
+    number: int
 
 
-def _fold_constants(operation: str, words: Sequence[int], bits: int) -> int:
-    mask = (1 << bits) - 1
-    if rotation := rotation_of(operation):
-        (word,) = words
-        terms = [(word >> n | word << bits - n) & mask for n in rotation.counts]
-        return functools.reduce(xor, terms, rotation.shift and word >> rotation.shift)
-    if operation == "swap":
-        return int.from_bytes(words[0].to_bytes(bits // 8, "big"), "little")
-    if operation == "choose":
-        e, f, g = words
-        return g ^ (e & (f ^ g))
-    if operation == "majority":
-        a, b, c = words
-        return (a & b) | (c & (a | b))
-    if operation == "parity":
-        return functools.reduce(xor, words)
-    a, b = words
-    return {"add": a + b & mask, "xor": a ^ b, "and": a & b, "or": a | b}[operation]
+class LoopResult(NamedTuple):
+    """One word after the `Loop` that is its operand."""
+
+    number: int
+
+
+def _fold_constants(operation: Operation | Rotation, words: Sequence[int], bits: int) -> int:
+    mask, first = (1 << bits) - 1, words[0]
+    match operation:
+        case Rotation(shift, counts):
+            terms = [(first >> n | first << bits - n) & mask for n in counts]
+            return functools.reduce(xor, terms, shift and first >> shift)
+        case Operation.ADD:
+            return sum(words) & mask
+        case Operation.XOR | Operation.PARITY:
+            return functools.reduce(xor, words)
+        case Operation.AND:
+            return first & words[1]
+        case Operation.OR:
+            return first | words[1]
+        case Operation.SWAP:
+            return int.from_bytes(first.to_bytes(bits // 8, "big"), "little")
+        case Operation.CHOOSE:
+            e, f, g = words
+            return g ^ (e & (f ^ g))
+        case Operation.MAJORITY:
+            a, b, c = words
+            return (a & b) | (c & (a | b))
 
 
 class Kind(Enum):
@@ -89,7 +122,7 @@ class GraphNode(NamedTuple):
     """One operation of the graph; `operands` are literals or earlier nodes."""
 
     kind: Kind
-    operation: str
+    operation: NodeOperation
     operands: tuple[Operand, ...]
 
 
@@ -108,17 +141,25 @@ def is_varying(operand: Operand) -> TypeGuard[Reference]:
     return isinstance(operand, Reference) and operand.kind is Kind.VARYING
 
 
-class Loop(NamedTuple):
+def is_input(node: GraphNode, source: str) -> bool:
+    """Whether it reads a word of this source."""
+    return isinstance(node.operation, Input) and node.operation.source == source
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Loop:
     """One pass of a loop: its `body` turns the inputs `word N` into the `results`.
 
     It also reads `width` inputs `value N`, which are new in each pass. The operands of the loop's
-    node are the first words, and then the values of all passes. The nodes `result N` follow it.
+    node are the first words, and then the values of all passes. Each `LoopResult` follows it.
     """
 
     body: Graph
     results: Sequence[Operand]
     width: int
 
+
+NodeOperation = Operation | Rotation | Input | Loop | LoopResult
 
 Pass = Callable[[Sequence["Word"], Sequence["Word"]], list["Word"]]
 """Gets the words before a pass and the values of that pass; returns the words after it."""
@@ -128,9 +169,9 @@ Pass = Callable[[Sequence["Word"], Sequence["Word"]], list["Word"]]
 class Graph:
     """The operations a trace has asked for, each once, in an order in which they can be run.
 
-    Inputs are nodes without operands, named by their operation: `state 3` and `message 9` (uniform
-    in a scan, varying where a block is all there is), `low 6` (varying: what a lane adds to
-    message word 6) and `offset 0` (uniform: what is added to the result).
+    Inputs are nodes without operands: `state 3` and `message 9` (uniform in a scan, varying where a
+    block is all there is), `low 6` (varying: what a lane adds to message word 6) and `offset 0`
+    (uniform: what is added to the result).
     """
 
     ternary: bool = False
@@ -141,18 +182,17 @@ class Graph:
     """Whether `repeat` makes a loop. Otherwise it writes all passes out."""
 
     nodes: list[GraphNode] = field(default_factory=list)
-    loops: dict[str, Loop] = field(default_factory=dict)
-    """By the operation of their nodes."""
+    _shared: dict[tuple[NodeOperation, tuple[Operand, ...]], Reference] = field(
+        default_factory=dict
+    )
 
-    _shared: dict[tuple[str, tuple[Operand, ...]], Reference] = field(default_factory=dict)
-
-    def input(self, kind: Kind, name: str) -> Word:
-        """An input by name; asking twice gives the same node."""
-        return self.word(self._add_node(kind, name, ()))
+    def input(self, kind: Kind, source: str, number: int = 0) -> Word:
+        """An `Input`; asking twice gives the same node."""
+        return self.word(self._add_node(kind, Input(source, number), ()))
 
     def inputs(self, kind: Kind, source: str, count: int, first: int = 0) -> list[Word]:
         """Inputs that are numbered from `first` on."""
-        return [self.input(kind, f"{source} {first + index}") for index in range(count)]
+        return [self.input(kind, source, first + index) for index in range(count)]
 
     def loop(
         self, run_pass: Pass, words: Sequence[Word], values: Sequence[Word], width: int
@@ -161,10 +201,11 @@ class Graph:
         body = Graph(self.ternary, self.bits, self.keeps_loops)
         before = body.inputs(Kind.VARYING, "word", len(words))
         after = run_pass(before, body.inputs(Kind.VARYING, "value", width))
-        operation = f"loop {len(self.loops)}"
-        self.loops[operation] = Loop(body, [*map(Word.operand, after)], width)
-        node = self.apply(operation, *map(Word.operand, (*words, *values)))
-        return [self.word(self.apply(f"result {index}", node)) for index in range(len(words))]
+        loop = Loop(body, [*map(Word.operand, after)], width)
+        operands = (*map(Word.operand, (*words, *values)),)
+        node = self._add_node(_kind_of(operands), loop, operands)
+        results = map(LoopResult, range(len(words)))
+        return [self.word(self._add_node(node.kind, result, (node,))) for result in results]
 
     def word(self, operand: Operand) -> Word:
         """A number or a node, to compute with."""
@@ -172,21 +213,20 @@ class Graph:
             return Word(self, operand % (1 << self.bits))
         return Word(self, 0, *((None, operand) if is_varying(operand) else (operand, None)))
 
-    def apply(self, operation: str, *operands: Operand) -> Operand:
+    def apply(self, operation: Operation | Rotation, *operands: Operand) -> Operand:
         """The result of an operation: a number if all operands are numbers."""
         literals = [operand for operand in operands if isinstance(operand, int)]
         if len(literals) == len(operands):
             return _fold_constants(operation, literals, self.bits)
-        if operation in ("add", "xor") and 0 in literals:
+        if 0 in literals and operation in _KEPT_BY_ZERO:
             return next(operand for operand in operands if operand != 0)
-        varying = any(map(is_varying, operands))
-        return self._add_node(Kind.VARYING if varying else Kind.UNIFORM, operation, operands)
+        return self._add_node(_kind_of(operands), operation, operands)
 
     def total(self, first: Reference | None, second: Reference | None) -> Reference | None:
         """The sum of two nodes of one kind, either of which may be missing."""
         if first is None or second is None:
             return first or second
-        return self._add_node(first.kind, "add", (first, second))
+        return self._add_node(first.kind, Operation.ADD, (first, second))
 
     def live(self, *outputs: Operand) -> list[int]:
         """Indices of the nodes that any of `outputs` depends on, ascending."""
@@ -210,7 +250,7 @@ class Graph:
         for index in self.live(output):
             node = self.nodes[index]
             nodes = {operand.node for operand in node.operands if isinstance(operand, Reference)}
-            if node.operation.startswith("low "):
+            if is_input(node, "low"):
                 inputs.add(index)
             elif nodes and all(source in alone or source in inputs for source in nodes):
                 alone[index] = None
@@ -218,19 +258,25 @@ class Graph:
                 used |= nodes
         return [*alone], [index for index in alone if index in used]
 
-    def census(self, output: Reference) -> Counter[str]:
-        """How many varying operations of each name one batch costs, inputs not counted."""
+    def census(self, output: Reference) -> Counter[NodeOperation]:
+        """How many varying nodes of each operation one batch costs, inputs not counted."""
         live = (self.nodes[index] for index in self.live(output))
         return Counter(n.operation for n in live if n.kind is Kind.VARYING and n.operands)
 
-    def _add_node(self, kind: Kind, operation: str, operands: tuple[Operand, ...]) -> Reference:
-        if operation in ("add", "xor", "and", "or"):
+    def _add_node(
+        self, kind: Kind, operation: NodeOperation, operands: tuple[Operand, ...]
+    ) -> Reference:
+        if operation in _COMMUTING:
             operands = tuple(sorted(operands, key=_operand_sort_key))
         key = operation, operands
         if key not in self._shared:
             self._shared[key] = Reference(kind, len(self.nodes))
             self.nodes.append(GraphNode(kind, operation, operands))
         return self._shared[key]
+
+
+def _kind_of(operands: Sequence[Operand]) -> Kind:
+    return Kind.VARYING if any(map(is_varying, operands)) else Kind.UNIFORM
 
 
 def _operand_sort_key(operand: Operand) -> tuple[int, int]:
@@ -255,13 +301,13 @@ class Word:
         return Word(graph, (self.constant + other.constant) % (1 << graph.bits), uniform, varying)
 
     def __xor__(self, other: Word | int) -> Word:
-        return self._apply_operation("xor", other)
+        return self._apply_operation(Operation.XOR, other)
 
     def __and__(self, other: Word | int) -> Word:
-        return self._apply_operation("and", other)
+        return self._apply_operation(Operation.AND, other)
 
     def __or__(self, other: Word | int) -> Word:
-        return self._apply_operation("or", other)
+        return self._apply_operation(Operation.OR, other)
 
     def __invert__(self) -> Word:
         return self ^ -1
@@ -270,8 +316,8 @@ class Word:
         """The word itself, to be operated on bit by bit: at most two additions."""
         base: Operand = self.constant
         if self.uniform is not None:
-            base = self.graph.apply("add", self.uniform, self.constant)
-        return base if self.varying is None else self.graph.apply("add", self.varying, base)
+            base = self.graph.apply(Operation.ADD, self.uniform, self.constant)
+        return base if self.varying is None else self.graph.apply(Operation.ADD, self.varying, base)
 
     def settled(self) -> Word:
         """The same word with its terms added up now: for one that is used again, or ready early."""
@@ -279,7 +325,7 @@ class Word:
 
     def right(self, *counts: int, shift: int = 0) -> Word:
         """Rotated to the right. With more numbers, the exclusive or of all results (`Rotation`)."""
-        return self._apply_operation(" ".join(map(str, ("rotate", shift, *counts))))
+        return self._apply_operation(Rotation(shift, counts))
 
     def left(self, count: int) -> Word:
         """Rotated to the left."""
@@ -287,19 +333,19 @@ class Word:
 
     def swapped(self) -> Word:
         """With its bytes in the other order."""
-        return self._apply_operation("swap")
+        return self._apply_operation(Operation.SWAP)
 
     def choose(self, ones: Word, zeros: Word) -> Word:
         """The bits of `ones` where this word has a one, and otherwise those of `zeros`."""
-        return self._apply_operation("choose", ones, zeros)
+        return self._apply_operation(Operation.CHOOSE, ones, zeros)
 
     def majority(self, b: Word, c: Word) -> Word:
         """Three operations if `self ^ b` serves the next round too; one with ternary logic."""
         if self.graph.ternary:
-            return self._apply_operation("majority", b, c)
+            return self._apply_operation(Operation.MAJORITY, b, c)
         return (self ^ b) & (c ^ b) ^ b
 
-    def _apply_operation(self, operation: str, *others: Word | int) -> Word:
+    def _apply_operation(self, operation: Operation | Rotation, *others: Word | int) -> Word:
         words = (self.graph.word(term) if isinstance(term, int) else term for term in others)
         operands = [word.operand() for word in (self, *words)]
         return self.graph.word(self.graph.apply(operation, *operands))
@@ -312,7 +358,7 @@ def parity(*words: Word) -> Word:
     terms = [*varying, *([functools.reduce(xor, others)] if others else [])]
     graph = words[0].graph
     while graph.ternary and len(terms) >= 3:
-        terms[:3] = [graph.word(graph.apply("parity", *map(Word.operand, terms[:3])))]
+        terms[:3] = [graph.word(graph.apply(Operation.PARITY, *map(Word.operand, terms[:3])))]
     return functools.reduce(xor, terms)
 
 

@@ -141,7 +141,7 @@ class Layout:
         word = digits_exchanged(word) if self.backwards else word
         word = ~word if self.highest else word
         if self.has_offset:
-            word += graph.input(Kind.UNIFORM, "offset 0")
+            word += graph.input(Kind.UNIFORM, "offset")
         output = word.operand()
         assert isinstance(output, Reference), "a digest that no nonce changes"
         return output
@@ -149,7 +149,7 @@ class Layout:
     def _row_and_lane_words(self, graph: Graph, number: int) -> tuple[list[Word], list[Word]]:
         """The words of a block that a row has, and what its lanes add."""
         count = self.algorithm.block_size // WORD_SIZE
-        lows = {index: graph.input(Kind.VARYING, f"low {index}") for index in self.vary}
+        lows = {index: graph.input(Kind.VARYING, "low", index) for index in self.vary}
         uniform = graph.inputs(Kind.UNIFORM, "message", count, count * number)
         return uniform, [lows.get(count * number + index, graph.word(0)) for index in range(count)]
 
@@ -160,7 +160,7 @@ class Layout:
         if graph.bits > WORD_BITS:  # A lane subtracts by a carry out of 32 bits.
             parts = [part & WORD_MASK if part.varying else part for part in parts]
         words = self.algorithm.joined(parts)
-        length = graph.input(Kind.UNIFORM, f"message {len(parts) * blocks}")
+        length = graph.input(Kind.UNIFORM, "message", len(parts) * blocks)
         if number == self.blocks - 1:
             return WordBlock(words, length, graph.word(-1))
         before_last = (length + -1) & -size
@@ -190,7 +190,7 @@ class Layout:
         sums[-1] += [0] * (len(sums[-1]) % 2)  # The result of this round is not used.
         del sums[0][:uniform_rounds]
         second = sums.pop() if self.double else []
-        offset = graph.input(Kind.UNIFORM, "offset 0").operand()
+        offset = graph.input(Kind.UNIFORM, "offset").operand()
         return Sums(graph, midstates, starts, sums, second, offset)
 
 
@@ -273,5 +273,5 @@ def _compress_tail_block(
 
 def _unknown_block(graph: Graph, algorithm: Algorithm) -> WordBlock:
     words = graph.inputs(Kind.VARYING, "message", algorithm.block_words)
-    hashed, is_last = (graph.input(Kind.VARYING, f"{name} 0") for name in ("hashed", "is_last"))
+    hashed, is_last = (graph.input(Kind.VARYING, name) for name in ("hashed", "is_last"))
     return WordBlock(words, hashed, is_last)

@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable, Sequence
 
 from nonsuch.search.trace.c_expressions import expression
-from nonsuch.search.trace.graph import WORD_MASK, Operand
+from nonsuch.search.trace.graph import WORD_MASK, Input, Operand
 from nonsuch.search.trace.hashes.algorithm import Algorithm, State
 from nonsuch.search.trace.layouts import trace_block
 
@@ -44,11 +44,11 @@ def _compile_compress(algorithm: Algorithm) -> _Compress:
     lines = ["def compress(state, message, hashed, is_last):"]
     for index in graph.live(*outputs):
         _, operation, operands = graph.nodes[index]
-        if operands:
+        if isinstance(operation, Input):
+            value = f"{operation.source}[{operation.number}]"
+        else:
             value = expression(operation, [*map(_operand_text, operands)], ">>", bits=graph.bits)
             value = f"({value}) & {(1 << graph.bits) - 1}"
-        else:
-            value = "{}[{}]".format(*operation.split())
         lines.append(f"v{index} = {value}")
     lines.append(f"return {', '.join(map(_operand_text, outputs))}")
     namespace: dict[str, _Compress] = {}

@@ -13,7 +13,15 @@ from array import array
 from collections.abc import Mapping, Sequence
 from operator import xor
 
-from nonsuch.search.trace.graph import WORD_SIZE, Graph, Operand, Reference, rotation_of
+from nonsuch.search.trace.graph import (
+    WORD_SIZE,
+    Graph,
+    Input,
+    Operand,
+    Operation,
+    Reference,
+    Rotation,
+)
 from nonsuch.search.trace.hashes.algorithm import Algorithm
 from nonsuch.search.trace.layouts import Layout, trace_tail
 from nonsuch.support.system.forks import after_fork
@@ -63,7 +71,7 @@ def derived_table(layout: Layout, lows: tuple[bytes, ...]) -> Words:
 def _compute_derived(layout: Layout, lows: tuple[bytes, ...]) -> Words:
     graph, output = layout.traced(tabled=True, tail=True)
     nodes = [Reference(graph.nodes[index].kind, index) for index in graph.of_lanes(output)[1]]
-    inputs = {f"low {index}": low for index, low in zip(layout.vary, lows, strict=True)}
+    inputs = {Input("low", index): low for index, low in zip(layout.vary, lows, strict=True)}
     columns, step = _eval_columns(graph, nodes, inputs), WORD_SIZE * DERIVED_GROUP
     starts = range(0, len(lows[0]), step)
     content = b"".join([column[at : at + step] for at in starts for column in columns])
@@ -100,9 +108,10 @@ class Tail:
         algorithm = self._algorithm
         form, size, count = algorithm.word_form, algorithm.block_size, algorithm.block_words
         words = algorithm.words_of(self._blocks[size * numbers.start : size * numbers.stop])
-        values = {f"message {index}": [*words[index::count]] for index in range(count)}
-        values["hashed 0"] = [min(self._length, self._before + size * (n + 1)) for n in numbers]
-        values["is_last 0"] = [(n == self._count - 1) * (2**algorithm.bits - 1) for n in numbers]
+        values = {Input("message", index): [*words[index::count]] for index in range(count)}
+        ends = [min(self._length, self._before + size * (n + 1)) for n in numbers]
+        flags = [(n == self._count - 1) * (2**algorithm.bits - 1) for n in numbers]
+        values |= {Input("hashed", 0): ends, Input("is_last", 0): flags}
         inputs = {name: array(form, column).tobytes() for name, column in values.items()}
         columns = _eval_columns(*trace_tail(algorithm), inputs)
         rows = array(form, bytes(len(numbers) * self._row_size))
@@ -116,7 +125,7 @@ after_fork(tail_of.cache_clear)  # A thread that holds a lock is not copied.
 
 
 def _eval_columns(
-    graph: Graph, outputs: Sequence[Operand], inputs: Mapping[str, bytes]
+    graph: Graph, outputs: Sequence[Operand], inputs: Mapping[Input, bytes]
 ) -> list[bytes]:
     """The columns of these words. All processors with generated code are little-endian."""
     size, bits = len(next(iter(inputs.values()))), graph.bits
@@ -130,17 +139,19 @@ def _eval_columns(
     for index in graph.live(*outputs):
         _, operation, operands = graph.nodes[index]
         result = functools.reduce(xor, map(column, operands), 0)
-        if not operands:
+        if isinstance(operation, Input):
             result = int.from_bytes(inputs[operation], "little")
-        elif operation == "add":  # Without their highest bits, no carry reaches the next word.
+        elif (
+            operation is Operation.ADD
+        ):  # Without their highest bits, no carry reaches the next word.
             mask = lowest(bits - 1)
             result ^= result & mask ^ sum(column(operand) & mask for operand in operands)
-        elif rotation := rotation_of(operation):
+        elif isinstance(rotation := operation, Rotation):
             shifts = filter(None, (rotation.shift, *rotation.counts))
             terms = [result >> count & lowest(bits - count) for count in shifts]
             terms += [(result & lowest(count)) << bits - count for count in rotation.counts]
             result = functools.reduce(xor, terms)
         else:
-            assert operation == "xor", "no message schedule has other operations"
+            assert operation is Operation.XOR, "no message schedule has other operations"
         columns[index] = result
     return [column(word).to_bytes(size, "little") for word in outputs]
