@@ -127,9 +127,12 @@ PUZZLE, NONCES = presets.plain(b"few threads"), range(10**8, 10**8 + 400_000)
 
 @pytest.fixture(scope="module")
 def expected() -> object:
-    """The answer. All code that the puzzle can have is in memory then."""
+    """The answer. All code that the puzzle can have is in memory then.
+
+    It is timed again now. Otherwise that takes one of the few threads, if it is due during a test.
+    """
     searcher = Searcher(PUZZLE, NONCES, Lowest(), threads=1)
-    searcher.load_code()
+    searcher.load_code(is_retimed=True)
     return searcher.run().proof
 
 
