@@ -39,7 +39,7 @@ from nonsuch.search.cpu.backends import (
     feature_groups,
     host_processor,
 )
-from nonsuch.search.cpu.scan_loop import FUNCTION_NAME, ScanJob, job_address
+from nonsuch.search.cpu.scan_loop import FUNCTION_NAME, ScanJob, job_address, load_scan
 from nonsuch.search.cpu.shaext import shaext_module
 from nonsuch.search.llvm import jit
 from nonsuch.search.measure import CASES, Case, hashlib_loop, midstate_loop, search_rate
@@ -390,7 +390,7 @@ def clock_rate() -> float:
         "ret i32 %r",
         "}",
     ]
-    scan = jit.load_scan(jit.object_code("\n".join(lines), host_processor()), host_processor())
+    scan = load_scan(jit.object_code("\n".join(lines), host_processor()), host_processor())
     job = ScanJob(row_stop=CLOCK_ROUNDS)
     times = []
     for _ in range(5):
@@ -437,7 +437,7 @@ def compile_cell(layout: Layout, backend: Backend, present: bool) -> str:
 
     def build() -> None:
         processor = host_processor()
-        jit.load_scan(jit.object_code(backend.module(layout, architecture), processor), processor)
+        load_scan(jit.object_code(backend.module(layout, architecture), processor), processor)
 
     kept = os.environ.get(CACHE_VARIABLE, "")
     with tempfile.TemporaryDirectory() as folder:

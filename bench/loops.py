@@ -22,8 +22,8 @@ from nonsuch.search.cpu.backends import (
     compiled_scan,
     host_processor,
 )
+from nonsuch.search.cpu.scanners import KernelScanner
 from nonsuch.search.measure import CASES, Case
-from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field, radix_of
 from nonsuch.work.nonce import Versions

@@ -209,6 +209,20 @@ def test_only_the_registry_names_an_extra() -> None:
     assert names == ["registry.py"]
 
 
+SHARED_BY_TARGETS = {"trace": (), "llvm": ("search.trace", "search.cache")}
+"""These folders of `search`, and all else of it that they may import."""
+
+
+@pytest.mark.parametrize("folder", SHARED_BY_TARGETS)
+def test_what_the_targets_of_the_search_share_imports_no_target(folder: str) -> None:
+    paths = (path for path in MODULES if is_in(module_name(path), f"search.{folder}"))
+    names = {name for path in paths for name in imported_modules(path) if is_in(name, "search")}
+    assert names
+    assert {
+        n for n in names if not is_in(n, f"search.{folder}", *SHARED_BY_TARGETS[folder])
+    } == set()
+
+
 INSIDES = {
     "coincurve": "noise.py",
     "uvicorn": "httpserver.py",

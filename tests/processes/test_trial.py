@@ -26,7 +26,7 @@ SourceFileLoader.exec_module = load_with_fault
 
 def faulty_miner(network, scanner, engine="threads --threads 1"):
     """Its worker processes have the fault too."""
-    module = "gpus" if scanner == "GpuScanner" else "scanners"
+    module = "gpus" if scanner == "GpuScanner" else "cpu.scanners"
     (network.folder / "sitecustomize.py").write_text(FAULT.format(module=module, scanner=scanner))
     # With `--engine`, it starts a new interpreter.
     options = "--json", "--name", "faulty", "--engine", *engine.split()

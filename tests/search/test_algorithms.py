@@ -9,7 +9,7 @@ from nonsuch.search.code_loader import general_code
 from nonsuch.search.cpu import backends
 from nonsuch.search.cpu.backends import available_backends, first_kernel
 from nonsuch.search.cpu.rehash_kernel import ExtremesCode
-from nonsuch.search.scanners import GeneralScanner, KernelScanner
+from nonsuch.search.cpu.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace import fields
 from nonsuch.search.trace.fields import Field

@@ -336,7 +336,7 @@ SCAN = """
 from nonsuch import presets
 from nonsuch.search.halt import Halt
 from nonsuch.search.trace.fields import Field
-from nonsuch.search.scanners import KernelScanner
+from nonsuch.search.cpu.scanners import KernelScanner
 puzzle = presets.plain(b"Your transaction data")
 for width, start in ((6, 100_000), (7, 1_000_000)):  # Each has code of its own.
     scanner = KernelScanner(Field(puzzle, width), Halt())

@@ -13,9 +13,9 @@ from nonsuch import Puzzle
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.code_loader import general_code
 from nonsuch.search.cpu import backends
+from nonsuch.search.cpu.scanners import GeneralScanner
 from nonsuch.search.halt import Halt
 from nonsuch.search.llvm import jit
-from nonsuch.search.scanners import GeneralScanner
 from nonsuch.search.trace.fields import Field
 from nonsuch.search.trace.hashes import ALGORITHMS
 from tests.search.test_algorithms import OTHERS, expected, found

@@ -9,8 +9,9 @@ from nonsuch.errors import KernelUnavailable
 from nonsuch.search.choice import ScannerChoice
 from nonsuch.search.cpu import backends
 from nonsuch.search.cpu.backends import BACKENDS, Calibration, Kernel, compiled_scan, host_processor
+from nonsuch.search.cpu.scanners import StemScanner
 from nonsuch.search.llvm.jit import Processor, calls_observed
-from nonsuch.search.scanners import NO_LIMIT, StemScanner, hits_of
+from nonsuch.search.scanners import NO_LIMIT, hits_of
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace import endings
 from nonsuch.search.trace.endings import stems_of

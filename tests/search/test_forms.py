@@ -12,7 +12,7 @@ from nonsuch import Alphabet, Decimal, First, Halt, Hex, Lowest, Puzzle, Shares,
 from nonsuch.search.code_loader import general_code
 from nonsuch.search.cpu.backends import available_backends
 from nonsuch.search.cpu.rehash_kernel import ExtremesCode
-from nonsuch.search.scanners import GeneralScanner, KernelScanner
+from nonsuch.search.cpu.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field
 from nonsuch.search.trace.hashes import algorithm_of

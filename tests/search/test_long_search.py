@@ -8,8 +8,9 @@ from nonsuch import Alphabet, First, Halt, Hex, Puzzle, Raw, Shares, Target
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search import searcher
 from nonsuch.search.cpu.backends import feature_groups, first_kernel
+from nonsuch.search.cpu.scanners import KernelScanner
 from nonsuch.search.llvm.jit import calls_observed
-from nonsuch.search.scanners import NO_LIMIT, KernelScanner
+from nonsuch.search.scanners import NO_LIMIT
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field, word_of
 from tests.helpers.threads import finish_loading

@@ -14,7 +14,7 @@ from nonsuch.live.checkpoints import key_of
 from nonsuch.search.browser import webassembly
 from nonsuch.search.cpu.backends import available_backends
 from nonsuch.search.cpu.rehash_kernel import ExtremesCode
-from nonsuch.search.scanners import GeneralScanner
+from nonsuch.search.cpu.scanners import GeneralScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field
 from nonsuch.work.questions import Subject

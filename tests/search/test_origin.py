@@ -9,7 +9,7 @@ import pytest
 
 from nonsuch import First, Halt, Lowest, Puzzle, Shares, Target, presets
 from nonsuch.search.cpu.backends import Kernel, available_backends, compiled_scan, host_processor
-from nonsuch.search.scanners import KernelScanner
+from nonsuch.search.cpu.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field
 from tests.search.test_searcher import NEVER, run

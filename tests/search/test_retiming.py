@@ -12,8 +12,8 @@ from nonsuch.search import choice, code_loader
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.cpu import backends
 from nonsuch.search.cpu.backends import Calibration
+from nonsuch.search.cpu.scanners import KernelScanner
 from nonsuch.search.measure import Case, search_rate, serial_part
-from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.trace.endings import stems_of
 from nonsuch.search.trace.fields import Field
 from tests.helpers.threads import finish_loading

@@ -15,15 +15,9 @@ from nonsuch.search.cpu.backends import (
     compiled_scan,
     host_processor,
 )
+from nonsuch.search.cpu.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.halt import Halt
-from nonsuch.search.scanners import (
-    NO_LIMIT,
-    GeneralScanner,
-    HashlibScanner,
-    KernelScanner,
-    Scanner,
-    hits_of,
-)
+from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Scanner, hits_of
 from nonsuch.search.trace.fields import Field
 from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.work import presets

@@ -13,8 +13,9 @@ from nonsuch.search import choice
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.cpu import backends
 from nonsuch.search.cpu.backends import BACKENDS, Kernel, compiled_scan, host_processor
+from nonsuch.search.cpu.scanners import KernelScanner
 from nonsuch.search.llvm import jit
-from nonsuch.search.scanners import NO_LIMIT, KernelScanner
+from nonsuch.search.scanners import NO_LIMIT
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field
 from tests.search.conftest import LEVELS

@@ -7,9 +7,11 @@ import pytest
 from nonsuch import Puzzle, Raw, presets
 from nonsuch.search.cpu import sha_assembly
 from nonsuch.search.cpu.backends import Kernel, compiled_scan, host_processor
+from nonsuch.search.cpu.scan_loop import load_scan
+from nonsuch.search.cpu.scanners import KernelScanner
 from nonsuch.search.halt import Halt
 from nonsuch.search.llvm import jit
-from nonsuch.search.scanners import NO_LIMIT, KernelScanner
+from nonsuch.search.scanners import NO_LIMIT
 from nonsuch.search.trace.fields import Field, word_of
 from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.system import processors
@@ -86,7 +88,7 @@ def test_three_registers_are_enough_for_the_vectors(stream_backend):
     """Nearly every value then waits in memory, and its slot is used again at once."""
     field = Field(HEADER, 4)
     module = sha_assembly.streams_module(field.layout, 6, is_avx512=False)
-    scan = jit.load_scan(jit.object_code(module, host_processor()), host_processor())
+    scan = load_scan(jit.object_code(module, host_processor()), host_processor())
     assert_exact(KernelScanner(field, Halt(), Kernel(stream_backend, scan)), HEADER, range(300))
 
 

@@ -16,7 +16,8 @@ from nonsuch.search.cpu.backends import (
     host_processor,
     shares_words,
 )
-from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, KernelScanner, per_version
+from nonsuch.search.cpu.scanners import KernelScanner
+from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, per_version
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field
 from nonsuch.search.trace.layouts import Layout

@@ -15,10 +15,10 @@ import pytest
 
 from nonsuch import Puzzle, Shares, Target, presets
 from nonsuch.search.cpu import backends
+from nonsuch.search.cpu.scanners import KernelScanner
 from nonsuch.search.halt import Halt
 from nonsuch.search.llvm import jit
 from nonsuch.search.measure import Case, code_name
-from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field
 from nonsuch.support.system import processors

@@ -19,7 +19,6 @@ import itertools
 from collections.abc import Iterator
 
 from nonsuch.errors import KernelUnavailable, LocalError, shown
-from nonsuch.search import scanners
 from nonsuch.search.code_loader import (
     CALIBRATION_WORTH_NONCES,
     CODE_WORTH_NONCES,
@@ -28,24 +27,17 @@ from nonsuch.search.code_loader import (
     kernels,
 )
 from nonsuch.search.cpu import hash_workers
-from nonsuch.search.cpu.backends import Kernel, feature_groups
+from nonsuch.search.cpu.backends import feature_groups
 from nonsuch.search.cpu.generic_kernel import GeneralCode
 from nonsuch.search.cpu.hash_workers import HasherScanner, hashers, hashers_serve
-from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, gpus_serve
-from nonsuch.search.halt import Halt
+from nonsuch.search.cpu.scanners import GeneralKind, KernelKind, is_dense
+from nonsuch.search.gpus import Gpu, Gpus, gpus_of, gpus_serve
 from nonsuch.search.hash_cost import is_costly, is_worth_midstate, scaled_nonces, weight_of
 from nonsuch.search.machine import THREADS_MAX, default_threads, hash_memory, hashes_at_once
-from nonsuch.search.scanners import (
-    GeneralScanner,
-    HashlibScanner,
-    KernelScanner,
-    Scanner,
-    StemScanner,
-)
+from nonsuch.search.scanners import HASHLIB_STRIPE_NONCES, HashlibScanner, Library, ScannerKind
 from nonsuch.search.scrypt.code import ScryptCode
 from nonsuch.search.scrypt.scanner import (
-    ScryptScanner,
-    memory_for,
+    ScryptKind,
     scrypt_code,
     tables_for,
     tables_pay_off,
@@ -73,13 +65,6 @@ GENERAL_WORTH_NONCES = 128
 
 SHORT_NONCES = 131_072
 """What the calling thread searches alone: in 2 to 6 ms with generated code, in 70 ms without."""
-
-ScannerKind = Gpu | Kernel | GeneralCode | ScryptCode | type[HashlibScanner]
-"""What searches a stripe: a GPU, generated code, or a scanner that needs no such code."""
-
-_FIRST_STRIPE: dict[type, int] = {Gpu: 262_144, Kernel: 262_144, GeneralCode: 65_536}
-_FIRST_HASHLIB_STRIPE = 8_192
-"""Nonces of a stripe while the speed is not known: some milliseconds."""
 
 
 class ScannerChoice:
@@ -119,7 +104,7 @@ class ScannerChoice:
         self._weight = weight_of(puzzle)
         self._is_costly = is_costly(puzzle)
         if kernel_worth_nonces is None:
-            is_easy = threads != 0 and scanners.is_dense(puzzle, share_word)
+            is_easy = threads != 0 and is_dense(puzzle, share_word)
             usual = KERNEL_WORTH_NONCES // min(self._weight, KERNEL_WEIGHT_MAX)
             kernel_worth_nonces = NONCE_COUNT_MAX + 1 if is_easy else usual
         # A proof may come so soon that to set up a kernel, or even to plan one, takes longer.
@@ -157,44 +142,22 @@ class ScannerChoice:
             if gpu is not None and gpu.kernels.get(layout) is not None:
                 return gpu
             if (kernel := kernels.get(segment.shared(layout))) is not None:
-                return kernel
+                return KernelKind(kernel)
         if self._nonces >= GENERAL_WORTH_NONCES and (code := self._general_code()):
-            return code
-        return self._scrypt_code() or (HasherScanner if self._uses_hashers else HashlibScanner)
-
-    def scanner(self, kind: ScannerKind, segment: Segment, halt: Halt) -> Scanner:
-        """A new scanner for one thread. Raises `GpuFailed`."""
-        puzzle, field = self._puzzle, segment.field
-        if isinstance(kind, type):
-            return kind(puzzle, halt)
-        if isinstance(kind, ScryptCode):
-            return ScryptScanner(puzzle, halt, kind, self._tables)
-        if isinstance(kind, GeneralCode):
-            return scanners.per_version(puzzle, halt, lambda p: GeneralScanner(p, halt, kind))
-        assert field is not None, "only a field has a kernel"
-        if isinstance(kind, Gpu):
-            return scanners.per_version(puzzle, halt, lambda p: GpuScanner(field.of(p), halt, kind))
-        if segment.stems:
-            return StemScanner(segment.stems, halt, kind, field.zero)
-        if kind.backend.shares_words and segment.shared(field.layout).versions > 1:
-            return KernelScanner(field, halt, kind, puzzle)
-        return scanners.per_version(puzzle, halt, lambda p: KernelScanner(field.of(p), halt, kind))
-
-    def memory(self, kind: ScannerKind) -> int:
-        """The bytes that a thread holds while it searches a stripe."""
-        return memory_for(self._puzzle, self._tables if isinstance(kind, ScryptCode) else 0)
+            return GeneralKind(code)
+        if scrypt := self._scrypt_code():
+            return ScryptKind(scrypt, self._tables)
+        return Library(HasherScanner if self._uses_hashers else HashlibScanner)
 
     def stripe_stop(
         self, kind: ScannerKind, segment: Segment, start: int, wanted: int | None
     ) -> int:
         """The end of a stripe of about `wanted` nonces. Without a number, it is a short one."""
         if wanted is None:
-            plain = _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE)
-            count = scaled_nonces(self._puzzle, plain)
+            wanted = scaled_nonces(self._puzzle, kind.first_stripe_nonces)
         else:
-            count = max(segment.alignment, wanted)
-        if isinstance(kind, ScryptCode):  # An unused table takes the same time.
-            count = max(1, count // self._tables) * self._tables
+            wanted = max(segment.alignment, wanted)
+        count = kind.stripe_nonces(wanted)
         return min(segment.stop, max(start + 1, segment.row_of(start + count)))
 
     def open_gpus(self) -> tuple[Gpu, ...]:
@@ -217,7 +180,7 @@ class ScannerChoice:
         if self._is_costly or self._is_trial_of_gpus:
             return 0
         has_help = self.wants_hashers and self.threads > 1 and len(hashers) > 1
-        return (_FIRST_HASHLIB_STRIPE if has_help else SHORT_NONCES) // self._weight
+        return (HASHLIB_STRIPE_NONCES if has_help else SHORT_NONCES) // self._weight
 
     def threads_now(self, threads: int, position: int) -> int:
         """How many of `threads` should run, now that the search has reached `position`.
@@ -297,10 +260,10 @@ class ScannerChoice:
                 return False
         return True
 
-    def missed(self, kind: ScannerKind, segment: Segment, stripe: range) -> None:
+    def missed(self, segment: Segment, stripe: range, *, is_on_gpu: bool) -> None:
         """A stripe begins. Ask for faster code for its segment and the next, if it is worth it."""
         self._request_gpu_code(segment, stripe)
-        if not isinstance(kind, Gpu):
+        if not is_on_gpu:
             self._request_faster_code(segment, stripe)
 
     def _request_faster_code(self, segment: Segment, stripe: range) -> None:

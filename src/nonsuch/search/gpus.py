@@ -32,7 +32,8 @@ from nonsuch.search.gpu import buffers, webgpu
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
 from nonsuch.search.gpu.wgsl import FOUND_MAX, Shape, wgsl_source
 from nonsuch.search.halt import Halt
-from nonsuch.search.scanners import Scanner
+from nonsuch.search.scanners import Scanner, ScannerKind, per_version
+from nonsuch.search.segments import Segment
 from nonsuch.search.trace.fields import Field, radix_of, word_of
 from nonsuch.search.trace.graph import WORD_BITS
 from nonsuch.search.trace.hashes import PORTABLE
@@ -74,8 +75,10 @@ class GpuFailed(KernelUnavailable):
     """This GPU is not used any more. The log has said why."""
 
 
-class Gpu:
+class Gpu(ScannerKind):
     """An open GPU. Raises `GpuFailed` if it cannot be opened."""
+
+    first_stripe_nonces = buffers.FIRST_NONCES
 
     def __init__(self, name: str, device: ProcessGpu, shape: Shape = SHAPE) -> None:
         self.name = name
@@ -91,6 +94,12 @@ class Gpu:
         atexit.register(self._end_process)
         after_fork(self._disable_in_fork)
         self.call(device.open)
+
+    def scanner(self, puzzle: Puzzle, segment: Segment, halt: Halt) -> Scanner:
+        """See `ScannerKind`. Raises `GpuFailed`."""
+        field = segment.field
+        assert field is not None, "only a field has code"
+        return per_version(puzzle, halt, lambda version: GpuScanner(field.of(version), halt, self))
 
     def call[T](self, work: Callable[[], T]) -> T:
         """Have the driver do this. Raises `GpuFailed` if it fails."""

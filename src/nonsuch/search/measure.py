@@ -19,12 +19,10 @@ from operator import sub
 
 from nonsuch.errors import LocalError
 from nonsuch.search.choice import ScannerChoice
-from nonsuch.search.cpu.backends import Kernel, feature_groups
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import scaled_nonces
 from nonsuch.search.llvm.jit import calls_observed
-from nonsuch.search.scrypt.code import ScryptCode
 from nonsuch.search.scrypt.scanner import tables_for
 from nonsuch.search.searcher import Searcher
 from nonsuch.work import presets
@@ -86,11 +84,7 @@ def code_name(case: Case) -> str:
     nonces = range(case.start, case.start + _NONCES_MIN)
     choice = ScannerChoice(case.puzzle, nonces, None, threads=1, gpus=None)
     choice.load_code(is_retimed=True)
-    kind = choice.kind(choice.segments.at(case.start), None)
-    if isinstance(kind, ScryptCode):
-        vectors = next((group for group in feature_groups() if group != "sha"), "vectors")
-        return f"{vectors}-{min(tables_for(case.puzzle), kind.tables_max)}"
-    return kind.backend.name if isinstance(kind, Kernel) else case.puzzle.function.library
+    return choice.kind(choice.segments.at(case.start), None).code_name(case.puzzle)
 
 
 def search_rate(

@@ -37,7 +37,7 @@ from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.cache import read_cache, write_cache
 from nonsuch.search.cpu import keccak_avx2
 from nonsuch.search.cpu.lanes import is_short, lanes_module
-from nonsuch.search.cpu.scan_loop import BLOCKS_MAX, ScanJob
+from nonsuch.search.cpu.scan_loop import BLOCKS_MAX, Scan, ScanJob, load_scan
 from nonsuch.search.cpu.sha_assembly import streams_module
 from nonsuch.search.cpu.shaext import shaext_module
 from nonsuch.search.cpu.vector_assembly import LANES
@@ -336,15 +336,15 @@ def compiled_object(layout: Layout, backend: Backend, processor: jit.Processor) 
 
 
 @functools.lru_cache(COMPILED_MAX)
-def compiled_scan(layout: Layout, backend: Backend, processor: jit.Processor) -> jit.Scan:
+def compiled_scan(layout: Layout, backend: Backend, processor: jit.Processor) -> Scan:
     """Its scan function; loaded once."""
-    return jit.load_scan(compiled_object(layout, backend, processor), processor)
+    return load_scan(compiled_object(layout, backend, processor), processor)
 
 
 @functools.lru_cache(COMPILED_MAX)
-def _two_loads(layout: Layout, backend: Backend, processor: jit.Processor) -> Sequence[jit.Scan]:
+def _two_loads(layout: Layout, backend: Backend, processor: jit.Processor) -> Sequence[Scan]:
     """That function, and the same code in other pages."""
-    again = jit.load_scan(compiled_object(layout, backend, processor), processor)
+    again = load_scan(compiled_object(layout, backend, processor), processor)
     return compiled_scan(layout, backend, processor), again
 
 
@@ -362,11 +362,12 @@ class Calibration(msgspec.Struct, frozen=True):
         return max(self.rates, key=lambda name: self.rates[name] * factors.get(name, 1))
 
 
-class Kernel(NamedTuple):
+@dataclass(frozen=True, slots=True, eq=False)
+class Kernel:
     """The scan function for a layout, and the back end that has generated it."""
 
     backend: Backend
-    scan: jit.Scan
+    scan: Scan
 
 
 def best_kernel(layout: Layout) -> Kernel:
@@ -522,7 +523,7 @@ def _time_backends(
 
 def _fastest_loads(
     backends: Sequence[Backend], layout: Layout, processor: jit.Processor
-) -> Mapping[Backend, tuple[jit.Scan, float]]:
+) -> Mapping[Backend, tuple[Scan, float]]:
     """For each back end, the faster load of its code, and the lanes that it scans in a second."""
     loads = {backend: _two_loads(layout, backend, processor) for backend in backends}
     rates = _time_scans([*chain(*loads.values())])
@@ -530,7 +531,7 @@ def _fastest_loads(
     return {backend: (scan, rates[scan]) for backend, scan in fastest.items()}
 
 
-def _time_scans(scans: Sequence[jit.Scan]) -> dict[jit.Scan, float]:
+def _time_scans(scans: Sequence[Scan]) -> dict[Scan, float]:
     # The seconds of one row. The first run loads pages, and another may be interrupted.
     probes = {scan: min(_time_scan(scan, 1) for _ in range(3)) for scan in scans}
     rates = {scan: [_CALIBRATION_LANES / seconds] for scan, seconds in probes.items()}
@@ -553,7 +554,7 @@ def _zero_table() -> Words:
     return table
 
 
-def _time_scan(scan: jit.Scan, rows: int) -> float:
+def _time_scan(scan: Scan, rows: int) -> float:
     """Seconds that a scan without candidates takes; zeros for tables cost the same."""
     halt, zeros = ctypes.c_uint32(0), ctypes.addressof(_zero_table())
     hits = (ctypes.c_uint64 * 2 * _CALIBRATION_REPEATS)()

@@ -27,6 +27,7 @@ import ctypes
 from collections.abc import Callable, Sequence
 from typing import ClassVar
 
+from nonsuch.search.llvm import jit
 from nonsuch.search.llvm.llvm_text import Code
 from nonsuch.search.trace.fields import ROW_WORDS, TABLE_WORDS
 from nonsuch.search.trace.graph import WORD_SIZE
@@ -77,6 +78,17 @@ class ScanJob(ctypes.Structure):
         self.message[word] += difference
         if 0 <= word - self.row_word < ROW_WORDS:
             self.row_base[word - self.row_word] += difference
+
+
+Scan = Callable[[object], int]
+"""Takes `ctypes.byref(job)` and lets go of the interpreter; 1 at a candidate, else 0."""
+
+_SCAN_PROTOTYPE = ctypes.CFUNCTYPE(ctypes.c_int32, ctypes.POINTER(ScanJob))
+
+
+def load_scan(code: bytes, processor: jit.Processor) -> Scan:
+    """The `scan` of an object. Each call loads it into other pages of memory."""
+    return jit.load_functions(code, processor, {FUNCTION_NAME: _SCAN_PROTOTYPE})[FUNCTION_NAME]
 
 
 def job_address(name: str, field: str, index: int = 0, size: int = 4) -> str:

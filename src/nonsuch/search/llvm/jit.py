@@ -7,7 +7,6 @@ process, which is much faster than compiling it.
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import functools
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
@@ -16,7 +15,6 @@ from typing import Protocol, cast
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.cache import read_cache, write_cache
-from nonsuch.search.cpu.scan_loop import FUNCTION_NAME, ScanJob
 from nonsuch.support.system import processors
 from nonsuch.support.system.forks import no_fork
 
@@ -35,12 +33,6 @@ class Processor:
     model: str
     features: str
 
-
-Scan = Callable[[object], int]
-"""Takes `ctypes.byref(job)` and lets go of the interpreter; 1 at a candidate, else 0."""
-
-
-_SCAN_PROTOTYPE = ctypes.CFUNCTYPE(ctypes.c_int32, ctypes.POINTER(ScanJob))
 
 _observers: list[Callable[[], None]] = []
 
@@ -99,21 +91,17 @@ def _load_llvm() -> ModuleType:
     return binding  # type: ignore[no-any-return]
 
 
-def load_scan(code: bytes, processor: Processor) -> Scan:
-    """The `scan` of an object. Each call loads it into other pages of memory."""
-    return _load_functions(code, processor, {FUNCTION_NAME: _SCAN_PROTOTYPE})[FUNCTION_NAME]
-
-
 def compile_functions[F](
     ir: str, processor: Processor, prototypes: Mapping[str, Callable[[int], F]]
 ) -> dict[str, F]:
     """Functions of the module's `object_code` by name. Each prototype is a type of `ctypes`."""
-    return _load_functions(object_code(ir, processor), processor, prototypes)
+    return load_functions(object_code(ir, processor), processor, prototypes)
 
 
-def _load_functions[F](
+def load_functions[F](
     code: bytes, processor: Processor, prototypes: Mapping[str, Callable[[int], F]]
 ) -> dict[str, F]:
+    """The same for an object. Each call loads it into other pages of memory."""
     binding = _load_llvm()
     with no_fork:
         engine = binding.create_mcjit_compiler(parse(""), _target_machine(processor))

@@ -12,15 +12,17 @@ import sys
 from array import array
 from collections import deque
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
 from nonsuch.search.code_loader import CodeLoader
+from nonsuch.search.cpu.backends import feature_groups
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import scaled_nonces
 from nonsuch.search.machine import spare_pages, thread_memory
-from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Limit
+from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Limit, Scanner, ScannerKind
 from nonsuch.search.scrypt.code import BatchRun, ScryptCode, blocks_size, tables_size
 from nonsuch.search.scrypt.romix import GROUPS_MAX, LANES_MAX
-from nonsuch.search.segments import warn_of_slow_way
+from nonsuch.search.segments import Segment, warn_of_slow_way
 from nonsuch.search.trace.fields import offset_of
 from nonsuch.search.trace.graph import WORD_SIZE
 from nonsuch.support.system.memory_pages import Pages
@@ -86,6 +88,31 @@ def memory_for(puzzle: Puzzle, tables: int) -> int:
 def _bytes_per_nonce(puzzle: Puzzle) -> int:
     function = puzzle.function
     return len(puzzle.prefix) + len(puzzle.suffix) + blocks_size(function) + function.size
+
+
+@dataclass(frozen=True)
+class ScryptKind(ScannerKind):
+    """The code for scrypt, with `tables` tables for each thread."""
+
+    code: ScryptCode
+    tables: int
+
+    def scanner(self, puzzle: Puzzle, _segment: Segment, halt: Halt) -> Scanner:
+        """See `ScannerKind`."""
+        return ScryptScanner(puzzle, halt, self.code, self.tables)
+
+    def memory(self, puzzle: Puzzle) -> int:
+        """See `memory_for`."""
+        return memory_for(puzzle, self.tables)
+
+    def stripe_nonces(self, wanted: int) -> int:
+        """An unused table takes the same time, so each table gets equally many."""
+        return max(1, wanted // self.tables) * self.tables
+
+    def code_name(self, _puzzle: Puzzle) -> str:
+        """The vectors, and how many hashes they compute at once."""
+        vectors = next((group for group in feature_groups() if group != "sha"), "vectors")
+        return f"{vectors}-{min(self.tables, self.code.tables_max)}"
 
 
 class ScryptScanner(HashlibScanner):
