@@ -299,7 +299,11 @@ def test_the_general_code_is_exact_at_every_edge(tmp_path, kind, way, functions)
             before = after_prefix(algorithm, prefix)
             state = machine.put(array(form, algorithm.initial).tobytes())
             machine.call(
-                names["midstate"], state, machine.put(prefix), len(prefix) // algorithm.block_size
+                names["midstate"],
+                state,
+                machine.put(prefix),
+                len(prefix) // algorithm.block_size,
+                0,
             )
             plans = Plans(algorithm, puzzle, packed(algorithm, before))
             plan = machine.put(plans.at(start)[0]), put_once(plans.table)

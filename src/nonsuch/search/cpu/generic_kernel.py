@@ -11,7 +11,7 @@ If it `uses_sha`, it hashes its lanes with SHA instructions.
     write those whose leading word is <= limit to `found`, and return how many they are
     end early if they fill its `room`
 
-    void midstate(word *state, u8 *blocks, i64 count)
+    void midstate(word *state, u8 *blocks, i64 count, i64 blocks_before)
 
     compress `count` blocks, one after another, into the state
 
@@ -83,7 +83,7 @@ class GeneralCode:
 
     may_be_wide: ClassVar = True
     prototypes: ClassVar = {
-        "midstate": ctypes.CFUNCTYPE(None, _POINTER, _BYTES, _INTEGER),
+        "midstate": ctypes.CFUNCTYPE(None, _POINTER, _BYTES, _INTEGER, _INTEGER),
         "candidates": ctypes.CFUNCTYPE(
             _INTEGER, _BYTES, _BYTES, ctypes.c_uint64, _INTEGER, ctypes.c_uint32, _POINTER, _INTEGER
         ),
@@ -100,7 +100,7 @@ class GeneralCode:
             module, wanted = wide_module(algorithm), {"candidates": self.prototypes["candidates"]}
             self._wide = jit.compile_functions(module, processor, wanted)["candidates"]
         # Of the object, not of the class, so that it is forgotten with the code.
-        self.after_prefix = functools.lru_cache(PREFIXES_KEPT_MAX)(self._prefix_midstate)
+        self.after_prefix = functools.lru_cache(PREFIXES_KEPT_MAX)(self.midstate)
         names = algorithm.name, *(name for name, inner in DOUBLE.items() if inner is algorithm)
         for probe, name in product(_PROBES, names):
             if not self._agrees_with_hashlib(replace(probe, hash=name), _PROBED):
@@ -131,14 +131,17 @@ class GeneralCode:
             start = end
         return found[:count].tolist()
 
+    def midstate(self, blocks: bytes, state: State = (), hashed: int = 0) -> State:
+        """As the function in `trace/midstates.py`, but some 50 times as fast."""
+        algorithm, size = self._algorithm, self._algorithm.block_size
+        words = array(algorithm.word_form, state or algorithm.initial)
+        self._functions["midstate"](
+            words.buffer_info()[0], blocks, len(blocks) // size, hashed // size
+        )
+        return tuple(words)
+
     def _module_ir(self, sha: str | None) -> str:
         return general_module(self._algorithm, sha)
-
-    def _prefix_midstate(self, prefix: bytes) -> State:
-        state = array(self._algorithm.word_form, self._algorithm.initial)
-        count = len(prefix) // self._algorithm.block_size
-        self._functions["midstate"](state.buffer_info()[0], prefix, count)
-        return tuple(state)
 
     def _agrees_with_hashlib(self, puzzle: Puzzle, nonces: range) -> bool:
         """Whether it finds the lower half of these nonces, as the library does."""
@@ -197,9 +200,10 @@ def _midstate_function(algorithm: Algorithm) -> list[str]:
         with code.repeat(count) as index:
             value = word_of_block(code, algorithm, "%blocks", block, index)
             code.store(word, value, code.element(word, words, index), algorithm.word_size)
-        hashed = code.set(f"trunc i64 {block_end(code, algorithm, block)} to i32")
+        end = block_end(code, algorithm, code.set(f"add i64 %blocks_before, {block}"))
+        hashed = code.set(f"trunc i64 {end} to i32")
         code.lines.append(f"call void @compress_one(ptr %state, ptr {words}, i32 {hashed}, i32 0)")
-    return code.function("void @midstate(ptr %state, ptr %blocks, i64 %count)")
+    return code.function("void @midstate(ptr %state, ptr %blocks, i64 %count, i64 %blocks_before)")
 
 
 def _candidates_function(algorithm: Algorithm, vector_bits: int) -> list[str]:

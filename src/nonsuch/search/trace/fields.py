@@ -189,6 +189,7 @@ def padded_end(algorithm: Algorithm, puzzle: Puzzle, digits: bytes) -> PaddedEnd
     return PaddedEnd(whole, message + algorithm.pad(length), length)
 
 
+Midstate = Callable[[bytes, State, int], State]
 Difference = Callable[[int, int], int]
 
 
@@ -369,16 +370,21 @@ class Field:
         return tuple(offset - start for offset in self._digit_offsets(range(self._row_digits.stop)))
 
     def chunk_state(
-        self, start: int, after_prefix: State, tail_blocks: int = 0
+        self,
+        start: int,
+        after_prefix: State,
+        tail_blocks: int = 0,
+        compress: Midstate | None = None,
     ) -> tuple[State, tuple[int, ...]]:
         """The midstate, and the message words and length, of the chunk that begins at `start`.
 
         `after_prefix` is the state after the prefix's whole blocks. The message ends before its
-        `tail_blocks`. All words are `split`.
+        `tail_blocks`. All words are `split`. `compress` may be faster code for `midstate`.
         """
         algorithm, (before, blocks, length) = self.algorithm, self._padded_last_blocks(start)
         body, tail = self._nonce_block_start, len(blocks) - tail_blocks * algorithm.block_size
-        state = midstate(algorithm, blocks[:body], after_prefix, before)
+        compress = compress or functools.partial(midstate, algorithm)
+        state = compress(blocks[:body], after_prefix, before) if body else after_prefix
         words = algorithm.split(algorithm.words_of(blocks[body:tail]))
         return algorithm.split(state), (*words, min(length, before + tail))
 
