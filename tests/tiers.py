@@ -47,6 +47,7 @@ CI = (
     "sim",
     "web",
     # The search: engines, GPUs, other processors, and rarer kinds of puzzles.
+    "search/cuda",
     "search/engines",
     "search/test_algorithms.py",
     "search/test_arm64.py",

@@ -85,7 +85,6 @@ print(process.ask(partial(eval, "open('answer').read()"), ANSWER_SECONDS_MAX))
 
 def gpu(stage: Stage):
     """The driver answers only after the watcher has looked at it again."""
-    pytest.importorskip("wgpu")
     os.mkfifo(stage.folder / "answer")
     script = stage.script(GPU)
     with (stage.folder / "answer").open("w") as answer:  # The call has begun.

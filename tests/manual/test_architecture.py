@@ -27,11 +27,11 @@ def folders(tree: str) -> list[str]:
 
 
 def test_the_map_shows_exactly_the_folders_that_exist() -> None:
-    """Each one at the top, and those in the three folders that only group others."""
+    """Each one at the top, and those in the four folders that group others."""
     trees = (block.text for block in blocks(ARCHITECTURE, "text"))
     (mapped,) = (folders(tree) for tree in trees if tree.startswith("src/nonsuch/\n"))
     there = {f"{path.parent.relative_to(ROOT).as_posix()}/" for path in PACKAGE.rglob("*.py")}
-    shown = re.compile(r"src/nonsuch/((networks|support|extras)/)?(\w+/)?")
+    shown = re.compile(r"src/nonsuch/((networks|search|support|extras)/)?(\w+/)?")
     assert sorted(mapped) == sorted(filter(shown.fullmatch, there))
 
 

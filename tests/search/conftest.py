@@ -9,8 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import gpus
 from nonsuch.search.cpu import backends
+from nonsuch.search.gpu import cards
 from nonsuch.search.gpu import process as gpuprocess
 from nonsuch.support.subprocesses import worker
 from tests.helpers.threads import finish_loading
@@ -38,7 +38,7 @@ def _patient_gpus(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(gpuprocess, "ANSWER_SECONDS_MAX", 100.0)
     monkeypatch.setattr(gpuprocess, "END_SECONDS", 60.0)
     monkeypatch.setattr(worker, "END_SECONDS", 60.0)
-    monkeypatch.setattr(gpus, "LIST_SECONDS_MAX", 100.0)
+    monkeypatch.setattr(cards, "LIST_SECONDS_MAX", 100.0)
 
 
 @pytest.fixture(params=WAYS)

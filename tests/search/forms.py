@@ -3,7 +3,7 @@
 import math
 import random
 
-from nonsuch import Alphabet, Decimal, Hex, Mask
+from nonsuch import Alphabet, Decimal, Hex, Mask, Raw
 from tests.search.edges import digest_of
 
 LIMIT = 2**29
@@ -27,6 +27,8 @@ def text_of(encoding, nonce):
         return format(nonce, f"0{encoding.width}d").encode()
     if isinstance(encoding, Hex):
         return format(nonce, f"0{encoding.width or 1}{'xX'[encoding.upper]}").encode()
+    if isinstance(encoding, Raw):
+        return nonce.to_bytes(encoding.size, encoding.order)
     if isinstance(encoding, Mask):
         sizes = [*map(len, encoding.classes)]
         units = (math.prod(sizes[n + 1 :]) for n in range(len(sizes)))

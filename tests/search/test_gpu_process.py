@@ -26,8 +26,8 @@ from nonsuch import Lowest, presets
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search import gpus
 from nonsuch.search.gpu import process as gpuprocess
-from nonsuch.search.gpu import webgpu
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess
+from nonsuch.search.gpu.webgpu import WebGpu
 from nonsuch.search.halt import Halt
 from nonsuch.search.searcher import Searcher, search
 from tests.helpers.endings import await_end
@@ -47,7 +47,7 @@ NONCES = range(10_000_000, 11_000_000)
 @pytest.fixture(autouse=True)
 def installed() -> None:
     try:
-        webgpu.check_installed()
+        WebGpu.check_installed()
     except KernelUnavailable as reason:
         lacks("gpu", str(reason))
 
@@ -119,7 +119,7 @@ def test_a_search_goes_on_when_its_gpu_is_lost(
 @pytest.mark.parametrize(
     ("function", "result", "reason"),
     [
-        ("vkEnumeratePhysicalDevices", CRASH, "drivers of GPUs do not work: .* ended with SIGABRT"),
+        ("vkEnumeratePhysicalDevices", CRASH, "Direct3D 12: its driver has ended with SIGABRT"),
         ("vkCreateDevice", INITIALIZATION_FAILED, "cannot use the GPU llvmpipe.*: Request device"),
     ],
 )

@@ -38,10 +38,12 @@ from nonsuch.errors import KernelUnavailable
 from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.engines.factory import chosen_gpus, open_engine
 from nonsuch.search.gpu import process as gpuprocess
-from nonsuch.search.gpu import webgpu
 from nonsuch.search.gpu.buffers import JobSize
+from nonsuch.search.gpu.cards import Cards
+from nonsuch.search.gpu.driver import Card
 from nonsuch.search.gpu.process import DriverFailed
-from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, choose_adapters, chosen_adapters, gpus_of
+from nonsuch.search.gpu.webgpu import WebGpu
+from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, unasked_gpus
 from nonsuch.search.searcher import Searcher, search
 from nonsuch.search.trace.fields import Field
 from nonsuch.support.basics import once_log
@@ -66,18 +68,15 @@ def expected(goal: Goal) -> Outcome:
 
 
 @pytest.fixture(scope="module")
-def adapter() -> webgpu.Adapter:
-    try:
-        found = webgpu.adapters()
-    except KernelUnavailable as reason:
-        lacks("gpu", str(reason))
-    if not found:
-        lacks("gpu", "there is no GPU, not even a software one; install mesa-vulkan-drivers")
-    return found[0]
+def card() -> Card:
+    with Cards() as listed:
+        if not listed.cards:
+            lacks("gpu", f"there is no GPU, not even a software one: {listed.problems}")
+        return listed.cards[0]
 
 
 @pytest.fixture
-def gpu(adapter: webgpu.Adapter) -> Gpu:
+def gpu(card: Card) -> Gpu:
     (opened,) = gpus_of("1").load(None)
     return opened
 
@@ -99,6 +98,11 @@ def leading_word(puzzle: Puzzle, nonce: int) -> int:
         (20, b"", forms.mask(26, 26, 26, 1, 7, 10, 10, 3), 8, "sha256", "big"),
         (47, b"", Decimal(), 9, "md5", "big"),
         (121, bytes(63), Raw(8, "big"), 8, "blake2s", "little"),  # It ends with its block.
+        (21, b"", Decimal(), 9, "ripemd160", "big"),
+        (21, b"", Decimal(), 9, "sha224", "little"),
+        (124, b"end", Decimal(), 7, "sha512d", "little"),
+        (33, b"", Hex(8), 8, "blake2b:size=21", "little"),
+        (21, b"", Raw(8, "little"), 8, "sha3_256", "big"),
     ],
 )
 def test_a_gpu_finds_what_hashlib_finds(
@@ -122,7 +126,7 @@ def test_a_gpu_finds_what_hashlib_finds(
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("adapter")
+@pytest.mark.usefixtures("card")
 @pytest.mark.parametrize(
     ("choice", "threads"),
     [("1", 0), pytest.param("1", 1, marks=pytest.mark.without_llvmlite), ("1,1", 1)],
@@ -170,7 +174,7 @@ def test_processors_search_an_alphabet_whose_rows_are_too_long(gpu: Gpu) -> None
     assert not gpu.failure
 
 
-def test_two_gpus_share_a_search(adapter: webgpu.Adapter) -> None:
+def test_two_gpus_share_a_search(card: Card) -> None:
     halt = Halt()
 
     def progress(_now: Progress) -> None:
@@ -181,21 +185,23 @@ def test_two_gpus_share_a_search(adapter: webgpu.Adapter) -> None:
     searcher = Searcher(PUZZLE, endless, Lowest(), threads=0, gpus=gpus_of("1,1"), halt=halt)
     searcher.load_code()
     assert searcher.run(progress).stopped
-    assert searcher.gpus == (adapter.name, adapter.name)
+    assert searcher.gpus == (card.name, card.name)
 
 
-@pytest.mark.usefixtures("adapter")
+@pytest.mark.usefixtures("card")
 def test_a_short_search_is_over_before_a_gpu_has_code(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["solve", "short", "--upto", "200_000", "--engine", "gpu", "--device", "1,1"]) == 0
     assert re.search(r"^work .*, (1|4) threads?$", capsys.readouterr().out, re.MULTILINE)
 
 
-def test_gpus_alone_say_that_processors_search_another_function(
-    gpu: Gpu, caplog: pytest.LogCaptureFixture
+@pytest.mark.parametrize("puzzle", [Puzzle("a", hash="sha512"), Puzzle("a", suffix=bytes(501))])
+def test_gpus_alone_say_that_processors_search_what_they_cannot(
+    gpu: Gpu, puzzle: Puzzle, caplog: pytest.LogCaptureFixture
 ) -> None:
     once_log.logged.clear()
-    gpus: Gpus = CodeLoader(lambda _key: (gpu,))
-    searcher = Searcher(Puzzle("a", hash="sha512"), range(100), Lowest(), threads=0, gpus=gpus)
+    without_long_words = Card("small", WebGpu, "Vulkan", 0)
+    gpus: Gpus = CodeLoader(lambda _key: (Gpu(without_long_words, Faulty(gpu._device, bytes)),))
+    searcher = Searcher(puzzle, range(100), Lowest(), threads=0, gpus=gpus)
     assert not searcher.run().stopped
     assert "GPUs have no code for this puzzle" in caplog.text
 
@@ -257,9 +263,13 @@ class Faulty:
     def dispatch(self, *buffers) -> "Faulty":
         return Faulty(self._inner.dispatch(*buffers), self._fault)
 
-    def run(self, job: bytes, groups: tuple[int, int], halt: Halt) -> bytes | None:
+    def run(self, job: bytes, groups: int, halt: Halt) -> bytes | None:
         found = self._inner.run(job, groups, halt)
         return None if found is None else self._fault(found)
+
+
+def faulty(gpu: Gpu, name: str, fault: Callable[[bytes], bytes]) -> Gpu:
+    return Gpu(gpu.card._replace(name=name), Faulty(gpu._device, fault))
 
 
 class Faults:
@@ -298,7 +308,7 @@ def test_what_a_gpu_leaves_behind_is_searched_elsewhere(
     gpu: Gpu, way: str, reason: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     fault = getattr(Faults(2), way)  # After the check of new code, and one job of the search.
-    gpus: Gpus = CodeLoader(lambda _key: (Gpu("faulty", Faulty(gpu._device, fault)),))
+    gpus: Gpus = CodeLoader(lambda _key: (faulty(gpu, "faulty", fault),))
     for _ in range(2):  # The second search begins without it.
         searcher = Searcher(PUZZLE, NONCES, Lowest(), threads=0, gpus=gpus)
         searcher.load_code()
@@ -317,8 +327,8 @@ def test_a_job_with_too_many_candidates_is_divided(gpu: Gpu) -> None:
         """Only the first job."""
         return found if next(numbers) else b"\xff" * len(found)
 
-    flooded = Gpu("flooded", Faulty(gpu._device, flood))
-    flooded.kernels = CodeLoader(lambda layout: Faulty(gpu.kernels.load(layout), flood))
+    flooded = faulty(gpu, "flooded", flood)
+    flooded._programs = CodeLoader(lambda code: Faulty(gpu._programs.load(code), flood))
     nonces, limit = range(NONCES.start + 7, NONCES.start + 20_007), 2**24
     scanner = GpuScanner(Field(PUZZLE, 8), Halt(), flooded)
     found = scanner.candidates(nonces.start, nonces.stop, lambda: limit)
@@ -330,8 +340,8 @@ def test_a_job_with_too_many_candidates_is_divided(gpu: Gpu) -> None:
 def test_a_gpu_that_computes_wrong_hashes_never_searches(
     gpu: Gpu, caplog: pytest.LogCaptureFixture
 ) -> None:
-    blind = Faulty(gpu._device, lambda found: bytes(len(found)))  # It never finds anything.
-    gpus: Gpus = CodeLoader(lambda _key: (Gpu("blind", blind),))
+    blind = faulty(gpu, "blind", lambda found: bytes(len(found)))  # It never finds anything.
+    gpus: Gpus = CodeLoader(lambda _key: (blind,))
     searcher = Searcher(PUZZLE, NONCES, Lowest(), threads=1, gpus=gpus)
     searcher.load_code()
     assert searcher.run().proof == expected(Lowest()).proof
@@ -359,7 +369,7 @@ def test_a_halt_does_not_wait_for_a_frozen_gpu(gpu: Gpu, monkeypatch: pytest.Mon
             halt.set()
 
     endless = range(10**8, 10**9)
-    gpus: Gpus = CodeLoader(lambda _key: (Gpu("frozen", Faulty(gpu._device, freeze)),))
+    gpus: Gpus = CodeLoader(lambda _key: (faulty(gpu, "frozen", freeze),))
     searcher = Searcher(PUZZLE, endless, Lowest(), threads=0, gpus=gpus, halt=halt)
     searcher.load_code()
     try:
@@ -379,6 +389,8 @@ HANGS = """
 import os, threading
 from nonsuch.search.gpus import Gpu, Gpus, GpuFailed
 from nonsuch.search.code_loader import CodeLoader
+from nonsuch.search.gpu.driver import Card
+CARD = Card("a card", None, "", 0)
 class Hangs:
     def __init__(self):
         self.began = threading.Event()
@@ -390,7 +402,7 @@ class Hangs:
 class Good(Hangs):
     def open(self):
         pass
-good = Gpu("good", Good())
+good = Gpu(CARD, Good())
 child = os.fork()
 if not child:
     try:
@@ -399,7 +411,7 @@ if not child:
         os._exit(7 if "parent" in str(reason) else 1)
 assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
 hangs = Hangs()
-CodeLoader(lambda _key: (Gpu("hangs", hangs),), 0, is_daemon=True).missed(None, 1, 0)
+CodeLoader(lambda _key: (Gpu(CARD, hangs),), 0, is_daemon=True).missed(None, 1, 0)
 hangs.began.wait()
 """
 
@@ -416,18 +428,19 @@ def test_a_program_ends_though_a_gpu_hangs_and_a_fork_does_not_wait_for_one() ->
 
 
 @pytest.mark.slow
-def test_a_software_gpu_searches_only_if_it_is_asked_for(adapter: webgpu.Adapter) -> None:
-    if not adapter.is_software:
+def test_a_software_gpu_searches_only_if_it_is_asked_for(card: Card) -> None:
+    if not card.is_software:
         pytest.skip("this machine has a real GPU")
     with pytest.raises(KernelUnavailable, match=r"the only GPU is software \(.+\); --device uses"):
         open_engine("gpu")
-    assert [each.name for each in chosen_adapters(adapter.name[:5].upper())] == [adapter.name]
+    with Cards() as listed:
+        assert listed.chosen(card.name[:5].upper()) == [card]
     engine = open_engine("gpu", device="1")
     assert (engine.name, engine.slots()) == ("gpu", 1)
     engine.close()
 
 
-@pytest.mark.usefixtures("adapter")
+@pytest.mark.usefixtures("card")
 def test_a_gpu_that_is_not_there_is_told_with_those_that_are() -> None:
     with pytest.raises(LocalError, match=r"there is no GPU 'no such'; choose from 1 \("):
         open_engine(None, device="no such")
@@ -437,20 +450,25 @@ def test_a_gpu_that_is_not_there_is_told_with_those_that_are() -> None:
     "choice", ["0", "99", "no such", "1,", ",", pytest.param("1" * 5000, id="long")]
 )
 def test_a_choice_that_fits_no_gpu_is_refused(choice: str) -> None:
-    found = [webgpu.Adapter("GeForce", "Vulkan", False, 0)]
     with pytest.raises(LocalError, match=r"there is no GPU '.*'; choose from 1 \(GeForce\)"):
-        choose_adapters(choice, found)
+        listing(Card("GeForce", WebGpu, "Vulkan", 0)).chosen(choice)
+
+
+def listing(*cards: Card) -> Cards:
+    listed = Cards()
+    listed.cards = [*cards]
+    return listed
 
 
 def test_without_a_choice_all_gpus_search_that_are_no_software() -> None:
-    real, software = (webgpu.Adapter(name, "", name == "llvmpipe", 0) for name in ("A", "llvmpipe"))
-    assert choose_adapters("", [software, real]) == [real]
-    with pytest.raises(KernelUnavailable, match="no GPU with a driver for Vulkan"):
-        choose_adapters("", [])
+    real, software = (Card(name, WebGpu, "", 0, name == "llvmpipe") for name in ("A", "llvmpipe"))
+    assert listing(software, real).chosen("") == [real]
+    with pytest.raises(KernelUnavailable, match="no GPU was found"):
+        listing().chosen("")
 
 
 def test_with_chosen_threads_no_gpu_is_used() -> None:
-    assert chosen_gpus(None, None, None) is gpus_of()
+    assert chosen_gpus(None, None, None) is unasked_gpus()
     assert chosen_gpus(None, 2, None) is None
     assert chosen_gpus("threads", None, None) is None
     with pytest.raises(LocalError, match="uses no GPU: leave out --device"):

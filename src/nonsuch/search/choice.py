@@ -31,7 +31,7 @@ from nonsuch.search.cpu.backends import feature_groups
 from nonsuch.search.cpu.generic_kernel import GeneralCode
 from nonsuch.search.cpu.hash_workers import HasherScanner, hashers, hashers_serve
 from nonsuch.search.cpu.scanners import GeneralKind, KernelKind, is_dense
-from nonsuch.search.gpus import Gpu, Gpus, gpus_of, gpus_serve
+from nonsuch.search.gpus import Gpu, Gpus, gpu_algorithm, unasked_gpus
 from nonsuch.search.hash_cost import is_costly, is_worth_midstate, scaled_nonces, weight_of
 from nonsuch.search.machine import THREADS_MAX, default_threads, hash_memory, hashes_at_once
 from nonsuch.search.scanners import HASHLIB_STRIPE_NONCES, HashlibScanner, Library, ScannerKind
@@ -65,6 +65,11 @@ GENERAL_WORTH_NONCES = 128
 
 SHORT_NONCES = 131_072
 """What the calling thread searches alone: in 2 to 6 ms with generated code, in 70 ms without."""
+
+SEGMENTS_AHEAD = 2
+GPU_SEGMENTS_AHEAD = 8
+"""Segments, from the current one on, whose code is asked for. A GPU searches all nonces of up to
+ten digits in less time than it needs for its code."""
 
 
 class ScannerChoice:
@@ -113,9 +118,10 @@ class ScannerChoice:
         self.segments = Segments(
             puzzle, self._start, self._general_stop, self._stop, kernel_worth_nonces, likely=likely
         )
-        self._gpus = gpus_of() if gpus is None and threads is None else gpus
+        self._gpu_algorithm = gpu_algorithm(puzzle)
+        self._gpus = unasked_gpus() if gpus is None and threads is None else gpus
         wanted = self._wanted_threads(threads)
-        if self._gpus is not None and not gpus_serve(puzzle):
+        if self._gpu_algorithm is None:
             self._gpus = None
         is_worth = tables_pay_off(puzzle, likely, wanted)
         self._tables = tables_for(puzzle, wanted) if is_worth else 0
@@ -139,7 +145,7 @@ class ScannerChoice:
         """The fastest that can begin now, in a thread that has this GPU."""
         if segment.field is not None:
             layout = segment.field.layout
-            if gpu is not None and gpu.kernels.get(layout) is not None:
+            if gpu is not None and gpu.program(layout) is not None:
                 return gpu
             if (kernel := kernels.get(segment.shared(layout))) is not None:
                 return KernelKind(kernel)
@@ -163,7 +169,8 @@ class ScannerChoice:
     def open_gpus(self) -> tuple[Gpu, ...]:
         """The GPUs that can search now, or as soon as they have code."""
         gpus = None if self._gpus is None else self._gpus.get(None)
-        return () if gpus is None else tuple(gpu for gpu in gpus if not gpu.failure)
+        algorithm = self._gpu_algorithm
+        return tuple(gpu for gpu in gpus if gpu.serves(algorithm)) if gpus and algorithm else ()
 
     def _general_code(self) -> GeneralCode | None:
         """The code for all puzzles of this one's function, if it is in memory."""
@@ -205,17 +212,18 @@ class ScannerChoice:
         self._uses_hashers = len(hashers) >= (threads if self._is_costly else 1)
 
     def _wanted_threads(self, threads: int | None) -> int:
-        """How many threads have no GPU. If the GPUs should search alone but have failed, all do."""
-        if threads == 0 and self._gpus is not None:
-            self._gpus.load(None)
-            return 0 if self.open_gpus() else default_threads()
-        return threads_or_default(threads)
+        """How many threads have no GPU. If the GPUs should search alone but cannot, all do."""
+        if threads != 0 or self._gpus is None:
+            return threads_or_default(threads)
+        gpus = self._gpus.load(None)
+        if self.open_gpus():
+            return 0
+        if not all(gpu.failure for gpu in gpus):
+            warn_of_slow_way("GPUs have no code for this puzzle", "processors")
+        return default_threads()
 
     def _useful_threads(self, wanted: int) -> int:
-        """Without generated code, no GPU searches. Raises `LocalError` if memory is too small."""
-        if self._gpus is None and not wanted:
-            warn_of_slow_way("GPUs have no code for this puzzle", "processors")
-            wanted = default_threads()
+        """Raises `LocalError` if the memory is too small."""
         if wanted > THREADS_A_PROCESSOR_MAX and isinstance(self._puzzle.hash, str):
             wanted = min(wanted, THREADS_A_PROCESSOR_MAX * default_threads())
         if self._puzzle.function.memory:
@@ -238,13 +246,15 @@ class ScannerChoice:
                 general_code.load(self._algorithm)
             loader = kernels if is_long else kernels.first
             for layout, segment in layouts.items():
-                (kernels.retimed if is_retimed else loader).load(segment.shared(layout))
+                (kernels.retimed if is_retimed and self.threads else loader).load(
+                    segment.shared(layout)
+                )
         if self._gpus is not None and layouts and is_long:
             with contextlib.suppress(KernelUnavailable):
                 self._gpus.load(None)
             for gpu, layout in itertools.product(self.open_gpus(), layouts):
                 with contextlib.suppress(KernelUnavailable):
-                    gpu.kernels.load(layout)
+                    gpu.load(layout, is_retimed=is_retimed)
 
     def _can_have_code(self) -> bool:
         """Whether generated code serves this search, now or later."""
@@ -261,7 +271,7 @@ class ScannerChoice:
         return True
 
     def missed(self, segment: Segment, stripe: range, *, is_on_gpu: bool) -> None:
-        """A stripe begins. Ask for faster code for its segment and the next, if it is worth it."""
+        """A stripe begins. Ask for faster code for this and later segments, if it is worth it."""
         self._request_gpu_code(segment, stripe)
         if not is_on_gpu:
             self._request_faster_code(segment, stripe)
@@ -276,7 +286,7 @@ class ScannerChoice:
         if self._general_code() is None:
             general_code.missed(self._algorithm, hashes * self._weight, ahead * self._weight)
             return
-        for layout, ahead in self._layouts_ahead(segment, stripe):
+        for layout, ahead in self._layouts_ahead(segment, stripe, SEGMENTS_AHEAD):
             kernels.missed(segment.shared(layout), hashes * layout.blocks, ahead * layout.blocks)
             hashes = 0
 
@@ -286,20 +296,24 @@ class ScannerChoice:
             return
         threads = max(1, self.threads)
         hashes = (stripe.stop - stripe.start) // threads
-        for layout, ahead in self._layouts_ahead(segment, stripe):
+        for layout, ahead in self._layouts_ahead(segment, stripe, GPU_SEGMENTS_AHEAD):
             self._gpus.missed(None, hashes, ahead // threads)
             for gpu in self.open_gpus():
-                gpu.kernels.missed(layout, hashes, ahead // threads)
+                gpu.missed(layout, hashes, ahead // threads)
             hashes = 0
 
-    def _layouts_ahead(self, segment: Segment, stripe: range) -> Iterator[tuple[Layout, int]]:
-        """What kernels this segment and the next have, and how many of their nonces are ahead."""
+    def _layouts_ahead(
+        self, segment: Segment, stripe: range, count: int
+    ) -> Iterator[tuple[Layout, int]]:
+        """The layouts of up to `count` segments that are likely needed, and their nonces ahead."""
         if stripe.start < self._general_stop:
             return
         stop = self._likely_stop(stripe.stop)
-        for part in self.segments.with_next(segment):
+        for part in itertools.islice(self.segments.onwards(segment), count):
             if part.field is not None:
                 yield part.field.layout, max(0, min(stop, part.stop) - max(stripe.stop, part.start))
+            if part.stop >= stop and part is not segment:
+                return
 
     def _likely_stop(self, position: int) -> int:
         """Where the search is likely to end, if it has found no proof before `position`."""

@@ -6,9 +6,10 @@ as long as those of other threads, some hundredths of a second, so every GPU and
 gets work by its measured rate. A job takes at most 50 ms (`JobSize`), so a desktop stays smooth.
 
 **No search waits for a GPU.** It is opened, and its code compiled, once enough nonces were searched
-without it (`code_loader.py`). Its driver runs in a process of its own (`gpu/process.py`). A search
-thread waits for its answer, but not after it was halted, and not for ever. A program that ends does
-not wait: it ends the process.
+without it (`code_loader.py`). A long search then gets the fastest variant of that code
+(`gpu/variants.py`). The driver runs in a process of its own (`gpu/process.py`). A search thread
+waits for its answer, but not after it was halted, and not for ever. A program that ends does not
+wait: it ends the process.
 
 **A GPU that fails is left out**, with one line in the log, until the program ends: if its driver
 raises an error, ends its process or does not answer, if new code does not find the candidates of a
@@ -19,33 +20,42 @@ continues without it, and searches its last part again.
 from __future__ import annotations
 
 import atexit
+import contextlib
 import logging
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache, partial
 
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.code_loader import CodeLoader, after_prefix
 from nonsuch.search.cpu.generic_kernel import GeneralCode
-from nonsuch.search.gpu import buffers, webgpu
-from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
-from nonsuch.search.gpu.wgsl import FOUND_MAX, Shape, wgsl_source
+from nonsuch.search.gpu import buffers
+from nonsuch.search.gpu.driver import Card
+from nonsuch.search.gpu.job_format import FOUND_MAX, workgroups
+from nonsuch.search.gpu.process import (
+    STREAMS,
+    Dispatch,
+    DriverFailed,
+    GpuProcess,
+    ProcessGpu,
+    Program,
+)
+from nonsuch.search.gpu.variants import known_variant, timed_variant
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import Scanner, ScannerKind, per_version
 from nonsuch.search.segments import Segment
+from nonsuch.search.semaphore import FairSemaphore
 from nonsuch.search.trace.fields import Field, radix_of, word_of
 from nonsuch.search.trace.graph import WORD_BITS
-from nonsuch.search.trace.hashes import PORTABLE
+from nonsuch.search.trace.hashes.algorithm import Algorithm
 from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.system.forks import after_fork
+from nonsuch.support.text.streams import errors
 from nonsuch.work.puzzle import Puzzle
 
 SUFFIX_BYTES_MAX = 500
-"""A shader has no loop over blocks, so each block makes it slower to compile."""
-
-STREAMS = 2
-"""Search threads for each GPU. One more would only wait longer."""
+"""A GPU's code has no loop over blocks, so each block makes it slower to compile."""
 
 OPEN_WORTH_NONCES = 2**27
 """Nonces for each search thread that are worth opening a GPU: one to three seconds of work."""
@@ -53,20 +63,12 @@ OPEN_WORTH_NONCES = 2**27
 CODE_WORTH_NONCES = 2**24
 """The same for the code of one more layout, which later searches use too."""
 
+TIMING_WORTH_SECONDS = 5.0
+"""From the first use of code until its variants are timed, which takes the GPU about a second."""
+
 CANDIDATES_EXPECTED = 512
 """Candidates that a job should have. So the first one of a search is short, and lowers the limit;
 and there are hardly ever more than `FOUND_MAX`."""
-
-LIST_SECONDS_MAX = 30.0
-"""How long it may take to start a process and to find the GPUs: some 30 times the usual time."""
-
-NO_ADAPTER = (
-    "no GPU with a driver for Vulkan, Metal or Direct3D 12 was found; if there is one, install the"
-    " driver of its maker, or Mesa's for Vulkan"
-)
-
-SHAPE = Shape()
-
 
 _log = logging.getLogger(__name__)
 
@@ -76,30 +78,69 @@ class GpuFailed(KernelUnavailable):
 
 
 class Gpu(ScannerKind):
-    """An open GPU. Raises `GpuFailed` if it cannot be opened."""
+    """An open GPU. Raises `DriverFailed` if it cannot be opened."""
 
     first_stripe_nonces = buffers.FIRST_NONCES
 
-    def __init__(self, name: str, device: ProcessGpu, shape: Shape = SHAPE) -> None:
-        self.name = name
-        self.shape = shape
+    def __init__(self, card: Card, device: ProcessGpu) -> None:
+        self.card, self.name = card, card.name
         self.failure = ""
         """Why it is left out; empty if it is not."""
-        self.kernels: CodeLoader[Layout, Program] = CodeLoader(
+        self._programs: CodeLoader[tuple[Layout, str], Program] = CodeLoader(
             self._compile_and_check, CODE_WORTH_NONCES, is_daemon=True
         )
-        """Checked code for each layout."""
+        """Checked code for each layout and variant."""
+        self._timings: CodeLoader[Layout, str] = CodeLoader(
+            self._time_variants,
+            OPEN_WORTH_NONCES,
+            worth_seconds=TIMING_WORTH_SECONDS,
+            is_daemon=True,
+        )
+        self._streams = FairSemaphore(STREAMS)
         self._lock = threading.Lock()
         self._device = device
         atexit.register(self._end_process)
         after_fork(self._disable_in_fork)
-        self.call(device.open)
+        device.open()
+
+    def serves(self, algorithm: Algorithm) -> bool:
+        """Whether it works, and has code for this function."""
+        return not self.failure and self.card.driver.serves(self.card, algorithm)
+
+    def program(self, layout: Layout) -> Program | None:
+        """The fastest code for this layout that is in memory."""
+        best, usual = self._variant(layout), self.card.driver.usual_variant(self.card)
+        return self._programs.get((layout, best)) or self._programs.get((layout, usual))
+
+    def load(self, layout: Layout, *, is_retimed: bool = False) -> Program:
+        """Wait for the code. With `is_retimed`, its variants are timed now. Raises `GpuFailed`."""
+        if is_retimed:
+            self._timings.load(layout)
+        return self._programs.load((layout, self._variant(layout)))
+
+    def missed(self, layout: Layout, nonces: int, ahead: int) -> None:
+        """Ask for code as with a `CodeLoader`, and after some seconds for the fastest variant."""
+        self._programs.missed((layout, self._variant(layout)), nonces, ahead)
+        if nonces and not known_variant(self.card, layout) and self.program(layout):
+            self._timings.missed(layout, nonces, ahead)
+
+    def _variant(self, layout: Layout) -> str:
+        return known_variant(self.card, layout) or self.card.driver.usual_variant(self.card)
 
     def scanner(self, puzzle: Puzzle, segment: Segment, halt: Halt) -> Scanner:
         """See `ScannerKind`. Raises `GpuFailed`."""
         field = segment.field
         assert field is not None, "only a field has code"
         return per_version(puzzle, halt, lambda version: GpuScanner(field.of(version), halt, self))
+
+    @contextlib.contextmanager
+    def streams_held(self, count: int, halt: Halt) -> Iterator[None]:
+        """Wait until this many streams have no job, or until `halt` is set."""
+        is_taken = self._streams.acquire(count, lambda: halt)
+        try:
+            yield
+        finally:
+            self._streams.release(count * is_taken)
 
     def call[T](self, work: Callable[[], T]) -> T:
         """Have the driver do this. Raises `GpuFailed` if it fails."""
@@ -127,20 +168,28 @@ class Gpu(ScannerKind):
         """A process that was forked would mix its calls with ours."""
         self.failure = self.failure or "it is in use by the parent process"
 
-    def _compile_and_check(self, layout: Layout) -> Program:
-        program = self.call(partial(self._device.program, wgsl_source(layout, self.shape)))
-        check = buffers.ShaderCheck(layout)
-        pairs = self.call(lambda: check.run(program, self.shape))
-        if pairs != check.expected:
+    def _compile_and_check(self, code: tuple[Layout, str]) -> Program:
+        layout, variant = code
+        program = self.call(partial(self._device.program, self.card.driver.source(layout, variant)))
+        check = buffers.CodeCheck(layout)
+        if self.call(partial(check.run, program)) != check.expected:
             raise self.leave_out("it computes wrong hashes")
         return program
 
+    def _time_variants(self, layout: Layout) -> str:
+        def program(variant: str) -> Program:
+            return self._programs.load((layout, variant))
 
-def gpus_serve(puzzle: Puzzle) -> bool:
-    """Whether GPUs can search this puzzle. A job must have room for the candidates of a row."""
+        alone = partial(self.streams_held, STREAMS, Halt())
+        return self.call(partial(timed_variant, self.card, layout, program, alone))
+
+
+def gpu_algorithm(puzzle: Puzzle) -> Algorithm | None:
+    """What a GPU would compute; None if none can. A job needs room for the candidates of a row."""
     first = puzzle.versions[0]
-    has_code = GeneralCode.serving(first) in PORTABLE and len(first.suffix) <= SUFFIX_BYTES_MAX
-    return has_code and radix_of(first).row <= FOUND_MAX
+    algorithm = GeneralCode.serving(first)
+    fits = algorithm and len(first.suffix) <= SUFFIX_BYTES_MAX and radix_of(first).row <= FOUND_MAX
+    return algorithm if fits else None
 
 
 class GpuScanner(Scanner):
@@ -155,10 +204,8 @@ class GpuScanner(Scanner):
         self._gpu = gpu
         self._field = field
         self._after_prefix = after_prefix(field.algorithm, field.puzzle.prefix)
-        program = gpu.kernels.load(field.layout)
-        tables = bytes(field.row_table), b"".join(map(bytes, field.lane_table))
-        call = partial(buffers.allocate, program, field.layout, buffers.CHUNKS_MAX, tables, halt)
-        self._dispatch = gpu.call(call)
+        self._program = gpu.program(field.layout) or gpu.load(field.layout)
+        self._dispatch = self._reserve_buffers()
         self._size = buffers.JobSize()
         self._digests: Sequence[bytes] = ()
 
@@ -166,7 +213,16 @@ class GpuScanner(Scanner):
         """The digests of the latest step's candidates, with which the GPU was checked."""
         return self._digests
 
+    def _reserve_buffers(self) -> Dispatch:
+        field = self._field
+        tables = [*map(bytes, (field.row_table, *field.lane_table))]
+        arguments = self._program, field.layout, buffers.CHUNKS_MAX, tables, self._halt
+        return self._gpu.call(partial(buffers.allocate, *arguments))
+
     def _scan_step(self, stop: int, ceiling: int) -> Sequence[int]:
+        if (program := self._gpu.program(self._field.layout)) and program is not self._program:
+            self._program = program  # A timing has found faster code.
+            self._dispatch = self._reserve_buffers()
         stop = min(stop, self._job_end_nonce(self.position, ceiling))
         found = self._find_candidates(self.position, stop, ceiling)
         if found is None:
@@ -192,13 +248,12 @@ class GpuScanner(Scanner):
         None if the search was halted.
         """
         field = self._field
-        row, shape = field.radix.row, self._gpu.shape
-        first = field.row_of(start)
+        row, first = field.radix.row, field.row_of(start)
         rows = -(-(stop - first) // row)
         job = buffers.field_job(field, self._after_prefix, first, rows, limit)
-        began = time.perf_counter()
-        run = partial(self._dispatch.run, job, buffers.workgroups(rows, shape), self._halt)
-        found = self._gpu.call(run)
+        with self._gpu.streams_held(1, self._halt):
+            began = time.perf_counter()
+            found = self._gpu.call(partial(self._dispatch.run, job, workgroups(rows), self._halt))
         if found is None:
             return None
         self._size.learn(rows * row, time.perf_counter() - began)
@@ -223,94 +278,73 @@ Gpus = CodeLoader[None, tuple[Gpu, ...]]
 
 @cache
 def gpus_of(choice: str = "") -> Gpus:
-    """The GPUs of this choice (`chosen_adapters`), opened once for the whole program."""
+    """The GPUs of this choice (`Cards.chosen`), opened once for the whole program."""
     return CodeLoader(lambda _key: _open_gpus(choice), OPEN_WORTH_NONCES, is_daemon=True)
 
 
-after_fork(gpus_of.cache_clear)  # A fork opens the GPUs again, with processes of its own.
+@cache
+def unasked_gpus() -> Gpus:
+    """The GPUs that join a search with default settings: all, but only with the extra `gpu`."""
+    return CodeLoader(lambda _key: _open_unasked(), OPEN_WORTH_NONCES, is_daemon=True)
+
+
+# A fork opens the GPUs again, with processes of its own.
+after_fork(gpus_of.cache_clear)
+after_fork(unasked_gpus.cache_clear)
+
+
+def _open_unasked() -> tuple[Gpu, ...]:
+    from nonsuch.search.gpu.webgpu import WebGpu  # A short search imports no driver.
+
+    try:
+        WebGpu.check_installed()
+    except KernelUnavailable:
+        if errors.is_tty:
+            _advise_idle_card()
+        raise
+    return gpus_of("").load(None)
+
+
+@cache
+def _advise_idle_card() -> None:
+    from nonsuch.search.gpu.cards import Cards
+
+    with Cards() as listed:
+        cards = listed.cards
+    if cards:
+        numbers = ",".join(str(number) for number, _ in enumerate(cards, 1))
+        advice = f'add --device {numbers} (in Python: device="{numbers}")'
+        _log.warning("the GPU %s is not used; to search with it too, %s", cards[0].name, advice)
 
 
 def _open_gpus(choice: str) -> tuple[Gpu, ...]:
     """Open these GPUs. Raises `LocalError` if none of them can be used."""
+    from nonsuch.search.gpu.cards import Cards
+
     opened: list[Gpu] = []
-    reason = ""
-    first = GpuProcess(STREAMS)
-    try:
-        chosen = choose_adapters(choice, _ask_for_adapters(first))
-    except BaseException:
-        first.end()
-        raise
-    for number, adapter in enumerate(chosen):
-        try:  # Each GPU has a process of its own.
-            opened.append(open_gpu(adapter, process=None if number else first))
-        except LocalError as error:  # Also if the system starts no more threads.
-            reason = f"cannot use the GPU {adapter.name}: {error}"
+    reasons: list[str] = []
+    with Cards() as listed:
+        for card in listed.chosen(choice):
+            try:
+                opened.append(open_gpu(card, listed.take_process))
+            except (DriverFailed, LocalError) as error:  # Also if the system starts no threads.
+                reasons.append(f"{card.name}: {error}")
     if not opened:
-        raise KernelUnavailable(reason)
+        raise KernelUnavailable(f"cannot use the GPU {reasons[0]}")
+    for reason in reasons:
+        _log.warning("continuing without the GPU %s", reason)
     return tuple(opened)
 
 
-def open_gpu(
-    adapter: webgpu.Adapter, shape: Shape = SHAPE, process: GpuProcess | None = None
-) -> Gpu:
-    """Open a GPU, in this process or a new one. Raises `LocalError`."""
-    device = ProcessGpu(process or GpuProcess(STREAMS), adapter)
+def open_gpu(card: Card, process_for: Callable[[Card], GpuProcess]) -> Gpu:
+    """Open a card, or else its fallback. Raises `DriverFailed` or `LocalError`."""
+    device = ProcessGpu(process_for(card), card)
     try:
-        return Gpu(adapter.name, device, shape=shape)
-    except BaseException:
+        return Gpu(card, device)
+    except BaseException as error:
         device.end()
-        raise
-
-
-def list_adapters() -> list[webgpu.Adapter]:
-    """The GPUs of this machine, each once.
-
-    Raises `KernelUnavailable` if the package wgpu is missing or does not work here, and if a driver
-    fails or does not answer.
-    """
-    process = GpuProcess()
-    try:
-        return _ask_for_adapters(process)
-    finally:
-        process.end()
-
-
-def _ask_for_adapters(process: GpuProcess) -> list[webgpu.Adapter]:
-    try:
-        return process.ask(webgpu.adapters, LIST_SECONDS_MAX)
-    except DriverFailed as reason:
-        raise KernelUnavailable(f"the drivers of GPUs do not work: {reason}") from None
-
-
-def chosen_adapters(choice: str) -> list[webgpu.Adapter]:
-    """The GPUs that people chose: numbers from 1 on, or parts of names, with commas between them.
-
-    An empty choice means all GPUs except software ones. Raises `KernelUnavailable` if this machine
-    has no such GPU, and `LocalError` for a choice that fits no GPU.
-    """
-    return choose_adapters(choice, list_adapters())
-
-
-def choose_adapters(choice: str, adapters: Sequence[webgpu.Adapter]) -> list[webgpu.Adapter]:
-    """The same of these GPUs."""
-    if not adapters:
-        raise KernelUnavailable(NO_ADAPTER)
-    if choice:
-        parts = map(str.strip, choice.split(","))
-        return [adapter for part in parts for adapter in _match_adapters(part, adapters)]
-    hardware = [adapter for adapter in adapters if not adapter.is_software]
-    if not hardware:
-        names = ", ".join(adapter.name for adapter in adapters)
-        raise KernelUnavailable(f"the only GPU is software ({names}); --device uses it anyway")
-    return hardware
-
-
-def _match_adapters(part: str, adapters: Sequence[webgpu.Adapter]) -> list[webgpu.Adapter]:
-    if part.isdecimal():
-        matching = [a for number, a in enumerate(adapters, 1) if str(number) == part.lstrip("0")]
-    else:
-        matching = [a for a in adapters if part and part.casefold() in a.name.casefold()]
-    if not matching:
-        names = ", ".join(f"{number} ({a.name})" for number, a in enumerate(adapters, 1))
-        raise LocalError(f"there is no GPU {part[:80]!r}; choose from {names}")
-    return matching
+        if card.fallback is None or type(error) is not DriverFailed:
+            raise
+        slower = card.fallback.driver_name
+        _log.warning("using the GPU %s through %s, which is slower: %s", card.name, slower, error)
+    return open_gpu(card.fallback, process_for)

@@ -104,7 +104,7 @@ def search_rate(
         nonces = min(batch * math.ceil(nonces / batch), most)
         scope = range(case.start, case.start + nonces)
         searcher = Searcher(case.puzzle, scope, goal, threads=threads, gpus=gpus)
-        searcher.load_code(is_retimed=threads > 0)
+        searcher.load_code(is_retimed=True)
         began = clock()
         outcome = searcher.run()
         spent = clock() - began or outcome.seconds  # Windows counts processor time in long steps.

@@ -94,12 +94,14 @@ class Segments:
             self._segments.append(next(self._coming))
         return next(segment for segment in self._segments if nonce < segment.stop)
 
-    def with_next(self, segment: Segment) -> list[Segment]:
-        """This segment, and the one behind it unless it is the last."""
-        if segment is self._segments[-1]:
-            self._segments += itertools.islice(self._coming, 1)
-        index = self._segments.index(segment)
-        return self._segments[index : index + 2]
+    def onwards(self, segment: Segment) -> Iterator[Segment]:
+        """This segment and those behind it."""
+        for index in itertools.count(self._segments.index(segment)):
+            if index == len(self._segments):
+                self._segments += itertools.islice(self._coming, 1)
+            if index == len(self._segments):
+                return
+            yield self._segments[index]
 
 
 def _split_by_width(

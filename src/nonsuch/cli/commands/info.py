@@ -12,8 +12,9 @@ from nonsuch.cli import options
 from nonsuch.cli.terminal import output, print_json
 from nonsuch.search.cache import cache_folder
 from nonsuch.search.cpu.backends import Calibration, calibration, feature_groups
-from nonsuch.search.gpu.webgpu import Adapter
-from nonsuch.search.gpus import NO_ADAPTER, gpus_of, gpus_serve, list_adapters
+from nonsuch.search.gpu.cards import Cards
+from nonsuch.search.gpu.driver import Card
+from nonsuch.search.gpus import gpu_algorithm, gpus_of
 from nonsuch.search.llvm import jit
 from nonsuch.search.machine import default_threads
 from nonsuch.search.measure import CASES, Case, Comparison, compare, search_rate
@@ -48,6 +49,7 @@ class _Info(msgspec.Struct):
     """The output of `--json`. Rates are hashes per second of one thread, by back end.
 
     `hashes` are the names that --hash takes here. `search` is only measured with --hash.
+    `unused_drivers` says why a driver of GPUs lists none, if another one does.
     """
 
     nonsuch: str
@@ -64,6 +66,7 @@ class _Info(msgspec.Struct):
     fallback: str | None = None
     gpus: list[_Gpu] = []
     no_gpu: str | None = None
+    unused_drivers: list[str] = []
     hashes: tuple[str, ...] = ()
     search: Comparison | None = None
 
@@ -77,7 +80,7 @@ def info(
     """The list has the GPUs, the processor features that the search uses, and all rates.
 
     If there is no GPU, or no code for this processor, the reason is shown. The first call on a
-    machine measures the rates, which takes one or two seconds. The variable NONSUCH_CPU_FEATURES
+    machine measures the rates, which takes some seconds. The variable NONSUCH_CPU_FEATURES
     restricts the features, and NONSUCH_CACHE names the folder for compiled code and measurements.
 
     With --hash, the list also compares a whole search with a plain loop.
@@ -127,6 +130,8 @@ def _print_gpus(facts: _Info) -> None:
         rates = ", ".join(f"{kind} {format_rate(rate)}" for kind, rate in gpu.rates.items())
         state = "software, searches only with --device" if gpu.software else gpu.failure or rates
         output.print(f"gpu        {number}: {gpu.name}, {gpu.driver}: {state}")
+    for problem in facts.unused_drivers:
+        output.print(f"           none by {problem}")
 
 
 def _gather_info(cases: list[Case], search: Comparison | None = None) -> _Info:
@@ -151,12 +156,10 @@ def _gather_info(cases: list[Case], search: Comparison | None = None) -> _Info:
             facts.rates[kind] = measured.rates
     except KernelUnavailable as reason:
         facts.fallback = str(reason)
-    try:
-        adapters = list_adapters()
-        facts.gpus = [_measure_gpu(number, gpu, cases) for number, gpu in enumerate(adapters, 1)]
-        facts.no_gpu = None if facts.gpus else NO_ADAPTER
-    except KernelUnavailable as reason:
-        facts.no_gpu = str(reason)
+    with Cards() as listed:
+        cards, problems = listed.cards, listed.problems
+    facts.gpus = [_measure_gpu(number, card, cases) for number, card in enumerate(cards, 1)]
+    facts.no_gpu, facts.unused_drivers = (None, problems) if cards else (". ".join(problems), [])
     return facts
 
 
@@ -171,18 +174,20 @@ def _calibrate_kernels(puzzle: Puzzle, search: Comparison | None) -> Calibration
     raise KernelUnavailable(f"Nonsuch generates no code for {puzzle.function.name}")
 
 
-def _measure_gpu(number: int, adapter: Adapter, cases: list[Case]) -> _Gpu:
-    gpu = _Gpu(adapter.name, adapter.driver, adapter.is_software)
+def _measure_gpu(number: int, card: Card, cases: list[Case]) -> _Gpu:
+    gpu = _Gpu(card.name, card.driver_name, card.is_software)
     if not gpu.software:
         try:
             gpus = gpus_of(str(number))
-            gpus.load(None)
+            (opened,) = gpus.load(None)
+            gpu.driver = opened.card.driver_name  # It may be the fallback.
             for case in cases:
-                kind = case.puzzle.function.name
-                if gpus_serve(case.puzzle):
+                kind, algorithm = case.puzzle.function.name, gpu_algorithm(case.puzzle)
+                if algorithm and opened.serves(algorithm):
                     gpu.rates[kind] = search_rate(case, GPU_SECONDS, 0, gpus)
                 else:
-                    gpu.failure = f"GPUs have no code for {kind}"
+                    gpu.failure = f"it has no code for {kind}"
+            gpu.failure = opened.failure or gpu.failure
         except KernelUnavailable as reason:
             gpu.failure = str(reason)
     return gpu

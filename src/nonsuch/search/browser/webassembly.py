@@ -18,7 +18,7 @@ from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.browser.javascript import javascript_source
 from nonsuch.search.browser.simd128 import simd128_module
 from nonsuch.search.code_loader import after_prefix
-from nonsuch.search.gpu.wgsl import Shape, wgsl_source
+from nonsuch.search.gpu.wgsl import wgsl_source
 from nonsuch.search.trace.fields import BINARY, DECIMAL, Field, offset_of, width_at
 from nonsuch.search.trace.hashes import PORTABLE
 from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS
@@ -180,7 +180,7 @@ def script(name: str) -> str:
 @functools.lru_cache(CODES_KEPT_MAX)
 def shader(name: str) -> str:
     """The same code in WGSL, for the GPU of the device. Raises likewise."""
-    return wgsl_source(_layout_named(name), Shape())
+    return wgsl_source(_layout_named(name))
 
 
 def _code_name(layout: Layout) -> str:

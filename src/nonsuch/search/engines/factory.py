@@ -9,7 +9,7 @@ from nonsuch.errors import LocalError, as_local_error, install_advice
 from nonsuch.search.engines.engine import Engine, PieceEngine
 from nonsuch.search.engines.executors import borrow_executor, has_lost_threads, open_custom_engine
 from nonsuch.search.engines.local import ProcessEngine, ThreadEngine
-from nonsuch.search.gpus import Gpus, gpus_of
+from nonsuch.search.gpus import Gpus, gpus_of, unasked_gpus
 
 THREADS = "threads"
 GPU = "gpu"
@@ -95,16 +95,16 @@ def _open_by_name(name: str, threads: int | None, *, insecure: bool) -> Engine:
 def chosen_gpus(engine: str | None, threads: int | None, device: str | None) -> Gpus | None:
     """The GPUs that search beside these threads, or alone if the engine is `gpu`.
 
-    `device` chooses them (`nonsuch.search.gpus.chosen_adapters`). If people chose neither an
-    engine nor threads nor a device, all GPUs search, once they are open. Otherwise only those that
-    were asked for do; they are opened now.
+    `device` chooses them (`Cards.chosen`). If people chose neither an engine nor threads nor a
+    device, `unasked_gpus` search, once they are open. Otherwise only those that were asked for do;
+    they are opened now.
 
     Raises `LocalError` if there is no such GPU, and for options that do not fit.
     """
     if engine == GPU:
         _refuse_threads(GPU, threads)
     elif device is None:
-        return gpus_of() if engine is None and threads is None else None
+        return unasked_gpus() if engine is None and threads is None else None
     elif engine is not None:
         raise LocalError(f"--engine {engine} uses no GPU: leave out --device, or choose {GPU}")
     gpus = gpus_of(device or "")

@@ -1,1 +1,1 @@
-"""A GPU's driver in a process of its own. `search/gpus.py` chooses the GPUs that search."""
+"""GPUs: their drivers, each in a process of its own, and the writers of their code."""

@@ -1,6 +1,6 @@
-"""What a GPU gets and gives back, in the form that its shader has (`gpu/wgsl.py`).
+"""The jobs of a GPU and their answers, in the format of `job_format.py`.
 
-`ShaderCheck` is a small job with random words, whose candidates are also computed here, word by
+`CodeCheck` is a small job with random words, whose candidates are also computed here, word by
 word. A GPU that misses one of them, or finds another, is not used.
 """
 
@@ -12,24 +12,29 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import chain
 
+from nonsuch.search.code_loader import general_code
+from nonsuch.search.gpu.job_format import (
+    FOUND_MAX,
+    HEADER_WORDS,
+    Header,
+    chunk_words,
+    state_words,
+    workgroups,
+)
 from nonsuch.search.gpu.process import Dispatch, Program
-from nonsuch.search.gpu.wgsl import FOUND_MAX, HEADER, Shape, chunk_words
 from nonsuch.search.halt import Halt
-from nonsuch.search.trace.fields import ROW_WORDS, Field, offset_of
+from nonsuch.search.trace.fields import DECIMAL, ROW_WORDS, Field, offset_of
 from nonsuch.search.trace.graph import WORD_MASK, WORD_SIZE
-from nonsuch.search.trace.hashes.algorithm import BLOCK_WORDS, State
-from nonsuch.search.trace.layouts import SECOND_HASH_PADDING, Layout
+from nonsuch.search.trace.hashes.algorithm import Algorithm, State
+from nonsuch.search.trace.layouts import Layout
 from nonsuch.search.trace.midstates import last_state
-from nonsuch.work.puzzle import BITS_INVERTED, DIGEST_SIZE, DIGITS_SWAPPED
+from nonsuch.work.puzzle import BITS_INVERTED, DIGITS_SWAPPED
 
 CHUNKS_MAX = 256
-"""Chunks of a job: some 2,500 million nonces, more than a GPU searches in its part of the time."""
+"""Chunks of a job: some 2,500 million nonces, for which the fastest GPU needs some 20 ms."""
 
 JOB_NONCES_MAX = 2**32 - FOUND_MAX
-"""The shader counts the nonces of a job, up to the end of its last row, in one word."""
-
-GROUPS_MAX = 65_535
-"""Workgroups that WebGPU allows in one dimension."""
+"""The code counts the nonces of a job, up to the end of its last row, in one word."""
 
 JOB_SECONDS_MAX = 0.05
 """How long a GPU may be busy with one job. Meanwhile it draws nothing on the screen."""
@@ -70,10 +75,14 @@ def field_job(field: Field, after_prefix: State, first: int, rows: int, limit: i
     row, size = field.radix.row, field.chunk
     chunk = field.chunk_of(first)
     offset = offset_of(field.puzzle)
-    header = ((first - chunk) // row, rows, size // row, row, limit, field.row_word, offset)
+    header = Header((first - chunk) // row, rows, size // row, row, limit, field.row_word, offset)
     job = array("I", header)
+    # If high digits lie in the block before, each chunk has its own state: Python is too slow.
+    code = general_code.get(field.algorithm)
     for start in range(chunk, first + rows * row, size):
-        state, message = field.chunk_state(start, after_prefix)
+        state, message = field.chunk_state(
+            start, after_prefix, compress=code.midstate if code else None
+        )
         job.extend((*state, *message))
     return job.tobytes()
 
@@ -82,15 +91,7 @@ def allocate(
     program: Program, layout: Layout, chunks: int, tables: Sequence[bytes], halt: Halt
 ) -> Dispatch:
     """Reserve buffers for jobs of up to `chunks` chunks; `tables` has the rows and the lanes."""
-    job_words = len(HEADER) + chunks * chunk_words(layout)
-    return program.dispatch(4 * job_words, tables, 4 * (1 + 2 * FOUND_MAX), halt)
-
-
-def workgroups(rows: int, shape: Shape) -> tuple[int, int]:
-    """The number of workgroups for these rows, in two dimensions."""
-    count = -(-rows * shape.slots // shape.group)
-    lines = -(-count // GROUPS_MAX)
-    return -(-count // lines), lines
+    return program.dispatch(WORD_SIZE * (HEADER_WORDS + chunks * chunk_words(layout)), tables, halt)
 
 
 def found_pairs(found: bytes) -> list[tuple[int, int]] | None:
@@ -103,14 +104,39 @@ def found_pairs(found: bytes) -> list[tuple[int, int]] | None:
     return list(zip(pairs[::2], pairs[1::2], strict=True))
 
 
-class ShaderCheck:
+class TimingJob:
+    """A job with random words and hardly a candidate. It grows until it takes 12 to 25 ms."""
+
+    def __init__(self, layout: Layout) -> None:
+        self._layout, self.rows = layout, FIRST_NONCES // DECIMAL.row
+        self._chunk_rows = DECIMAL.chunk // DECIMAL.row
+        sizes = ROW_WORDS * self._chunk_rows, *[DECIMAL.row] * len(layout.vary)
+        rng = random.Random(0)
+        self._tables = [rng.randbytes(WORD_SIZE * words) for words in sizes]
+        self._chunks = rng.randbytes(WORD_SIZE * CHUNKS_MAX * chunk_words(layout))
+
+    def seconds(self, programs: Sequence[Program], rounds: int) -> list[float]:
+        """The shortest time of each program. They take turns, since the card's clock drifts."""
+        dispatches = [allocate(p, self._layout, CHUNKS_MAX, self._tables, Halt()) for p in programs]
+        most = CHUNKS_MAX * self._chunk_rows
+        while self.rows < most and self._time(dispatches[0]) < JOB_SECONDS_MAX / GROWTH:
+            self.rows = min(most, 2 * self.rows)
+        times = [[*map(self._time, dispatches)] for _ in range(rounds)]
+        return [*map(min, zip(*times, strict=True))]
+
+    def _time(self, dispatch: Dispatch) -> float:
+        header = Header(0, self.rows, self._chunk_rows, DECIMAL.row, 0, self._layout.vary[0], 0)
+        return dispatch.seconds(array("I", header).tobytes() + self._chunks, workgroups(self.rows))
+
+
+class CodeCheck:
     """A small job with random words, and the candidates that it has."""
 
     def __init__(self, layout: Layout) -> None:
         self._layout = layout
         rng = random.Random(repr(layout))
         words = partial(_random_words, rng)
-        sizes = len(layout.algorithm.initial), BLOCK_WORDS * layout.blocks + 1
+        sizes = state_words(layout), chunk_words(layout) - state_words(layout)
         self._chunks = [[*map(words, sizes)] for _ in range(_CHECK_ROWS)]
         self._chunk_rows = 2
         self._rows = words(ROW_WORDS * self._chunk_rows)
@@ -119,15 +145,15 @@ class ShaderCheck:
         self._limit = WORD_MASK // 2
         self.expected = sorted(self._expected_candidates())
 
-    def run(self, program: Program, shape: Shape) -> list[tuple[int, int]]:
+    def run(self, program: Program) -> list[tuple[int, int]]:
         """What a GPU finds."""
-        tables = array("I", self._rows).tobytes(), array("I", chain(*self._low)).tobytes()
+        tables = [array("I", table).tobytes() for table in (self._rows, *self._low)]
         rows = 1, _CHECK_ROWS, self._chunk_rows, _CHECK_LANES
-        header = *rows, self._limit, self._layout.vary[0], self._offset
+        header = Header(*rows, self._limit, self._layout.vary[0], self._offset)
         job = array("I", chain(header, *(chain(*chunk) for chunk in self._chunks)))
         never = Halt()
         dispatch = allocate(program, self._layout, len(self._chunks), tables, never)
-        found = dispatch.run(job.tobytes(), workgroups(_CHECK_ROWS, shape), never)
+        found = dispatch.run(job.tobytes(), workgroups(_CHECK_ROWS), never)
         assert found is not None, "nothing halts it"
         return sorted(found_pairs(found) or [])
 
@@ -141,23 +167,36 @@ class ShaderCheck:
 
     def _leading_word(self, chunk: int, row: int, lane: int) -> int:
         layout = self._layout
-        state: Sequence[int]
         state, constant = self._chunks[chunk]
         message = [*constant]
         for k in range(min(ROW_WORDS, len(message) - layout.vary[0])):
             message[layout.vary[0] + k] += self._rows[ROW_WORDS * row + k]
         for index, column in zip(layout.vary, self._low, strict=True):
             message[index] += column[lane]
-        algorithm = layout.algorithm
-        state = last_state(algorithm, state, [word & WORD_MASK for word in message])
+        algorithm, length = layout.algorithm, message.pop() & WORD_MASK
+        words = [*_joined(algorithm, message)]
+        words[len(words) - layout.zero_words :] = [0] * layout.zero_words
+        digest = _last_digest(algorithm, _joined(algorithm, state), words, length)
         if layout.double:
-            second = *state, *SECOND_HASH_PADDING, DIGEST_SIZE
-            state = last_state(algorithm, algorithm.initial, second)
-        digest = b"".join(word.to_bytes(WORD_SIZE, algorithm.order) for word in state)
+            second = algorithm.words_of(digest + algorithm.pad(algorithm.size))
+            digest = _last_digest(algorithm, algorithm.initial, second, algorithm.size)
         leading = (digest[::-1] if layout.last_word else digest)[:WORD_SIZE]
         leading = leading.translate(DIGITS_SWAPPED) if layout.backwards else leading
         leading = leading.translate(BITS_INVERTED) if layout.highest else leading
         return int.from_bytes(leading) + self._offset & WORD_MASK
+
+
+def _joined(algorithm: Algorithm, parts: Sequence[int]) -> State:
+    """The function's own words for these words of a job, which may have overflowed."""
+    texts = ((part & WORD_MASK).to_bytes(WORD_SIZE, algorithm.order) for part in parts)
+    return algorithm.words_of(b"".join(texts))
+
+
+def _last_digest(algorithm: Algorithm, state: State, words: Sequence[int], length: int) -> bytes:
+    state = last_state(algorithm, state, [*words, length])
+    return b"".join(w.to_bytes(algorithm.word_size, algorithm.order) for w in state)[
+        : algorithm.size
+    ]
 
 
 def _random_words(rng: random.Random, count: int) -> list[int]:

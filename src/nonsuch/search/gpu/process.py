@@ -16,21 +16,22 @@ import queue
 import re
 import subprocess
 import threading
+import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search.gpu import webgpu
+from nonsuch.search.gpu.driver import Card, CardInUse, Driver, Reserve, Run
 from nonsuch.search.halt import Halt
 from nonsuch.support.subprocesses.refused_threads import refusals_explained
 from nonsuch.support.subprocesses.worker import END_SECONDS, Call, CallReply, Worker
 from nonsuch.support.system.clock import Stopwatch
 from nonsuch.support.system.interruptible_waits import read_within
 
-if TYPE_CHECKING:
-    import wgpu
+STREAMS = 2
+"""Jobs that a GPU has at the same time, each from one search thread. More would only wait."""
 
 ANSWER_SECONDS_MAX = 10.0
 """A GPU that takes this long for a job of some hundredths of a second hangs, or is much too busy.
@@ -55,16 +56,20 @@ class DriverFailed(Exception):
     """A driver has raised an error, has ended its process or does not answer."""
 
 
-class GpuProcess(Worker):
-    """A process that can call the drivers of GPUs, `calls_max` calls at the same time.
+class DriverRefused(DriverFailed):
+    """Its error was `CardInUse`."""
 
-    Raises `LocalError` if the package wgpu is missing, or if the system starts no more processes.
+
+class GpuProcess(Worker):
+    """A process that can call a driver, `calls_max` calls at the same time.
+
+    By default these are the streams, and one call that compiles. Raises `LocalError` if the system
+    starts no more processes.
     """
 
     subject = "its driver"
 
-    def __init__(self, calls_max: int = 1) -> None:
-        webgpu.check_installed()
+    def __init__(self, calls_max: int = STREAMS + 1) -> None:
         try:
             super().__init__(calls_max, output=subprocess.PIPE)
         except LocalError as reason:
@@ -178,18 +183,18 @@ def _innermost_cause(text: str) -> str:
 class ProcessGpu:
     """A GPU, called in a process of its own. All methods raise `DriverFailed`."""
 
-    def __init__(self, process: GpuProcess, adapter: webgpu.Adapter) -> None:
+    def __init__(self, process: GpuProcess, card: Card) -> None:
         self._process = process
-        self._adapter = adapter
+        self._card = card
 
     def open(self) -> None:
         """Open the GPU."""
-        self._process.ask(partial(_open_device, self._adapter), COMPILE_SECONDS_MAX)
+        self._process.ask(partial(_open_device, self._card), COMPILE_SECONDS_MAX)
 
     def program(self, source: str) -> Program:
-        """Compile a shader."""
+        """Compile the driver's `source`."""
         program = Program(self._process)
-        self._process.ask(partial(_compile_shader, program.number, source), COMPILE_SECONDS_MAX)
+        self._process.ask(partial(_compile_source, program.number, source), COMPILE_SECONDS_MAX)
         return program
 
     def end(self) -> None:
@@ -212,37 +217,36 @@ class _RemoteObject:
 
 
 class Program(_RemoteObject):
-    """A compiled shader."""
+    """Compiled code."""
 
-    def dispatch(
-        self, job_bytes: int, tables: Sequence[bytes], found_bytes: int, halt: Halt
-    ) -> Dispatch:
-        """Reserve the buffers of the shader. They cannot be used if `halt` is set meanwhile."""
+    def dispatch(self, job_bytes: int, tables: Sequence[bytes], halt: Halt) -> Dispatch:
+        """Reserve its buffers (`Reserve`). They cannot be used if `halt` is set meanwhile."""
         dispatch = Dispatch(self._process)
-        sizes = job_bytes, tables, found_bytes
-        call = partial(_reserve_buffers, dispatch.number, self.number, *sizes)
+        call = partial(_reserve_buffers, dispatch.number, self.number, job_bytes, tables)
         self._process.ask_unless(halt, call, ANSWER_SECONDS_MAX)
         return dispatch
 
 
 class Dispatch(_RemoteObject):
-    """A shader with its buffers."""
+    """Compiled code with its buffers."""
 
-    def run(self, job: bytes, groups: tuple[int, int], halt: Halt) -> bytes | None:
-        """Run the workgroups of these two dimensions on a job.
-
-        Returns what was found, or None once `halt` is set.
-        """
+    def run(self, job: bytes, groups: int, halt: Halt) -> bytes | None:
+        """Search a job with this many workgroups. Returns `found`, or None once `halt` is set."""
         call = partial(_run_dispatch, self.number, job, groups)
         return self._process.ask_unless(halt, call, ANSWER_SECONDS_MAX)
+
+    def seconds(self, job: bytes, groups: int) -> float:
+        """How long that takes. The worker measures it: here, other threads would disturb."""
+        call = partial(_time_dispatch, self.number, job, groups)
+        return self._process.ask(call, ANSWER_SECONDS_MAX)
 
 
 # In the worker.
 
 
-_device: list[webgpu.WebGpu] = []
-_programs: dict[int, wgpu.GPUComputePipeline] = {}
-_dispatches: dict[int, webgpu.Dispatch] = {}
+_device: list[Driver] = []
+_programs: dict[int, Reserve] = {}
+_dispatches: dict[int, Run] = {}
 
 
 def _call_driver(call: Call, unused: Sequence[int]) -> object:
@@ -252,28 +256,33 @@ def _call_driver(call: Call, unused: Sequence[int]) -> object:
         _dispatches.pop(number, None)
     try:
         return call()
+    except CardInUse as error:
+        raise DriverRefused(str(error)) from None
     except BaseException as error:  # noqa: BLE001  # a driver may raise anything
         text = str(error).strip() or type(error).__name__
         cause = _innermost_cause(text)
         raise DriverFailed(f"{text.splitlines()[0]}{f' ({cause})' if cause else ''}") from None
 
 
-def _open_device(adapter: webgpu.Adapter) -> None:
+def _open_device(card: Card) -> None:
     """Open the GPU that all other calls use."""
-    _device.append(webgpu.WebGpu(adapter))
+    _device.append(card.driver(card))
 
 
-def _compile_shader(number: int, source: str) -> None:
+def _compile_source(number: int, source: str) -> None:
     """Keep the program under this number."""
-    _programs[number] = _device[0].program(source)
+    _programs[number] = _device[0].compile(source)
 
 
-def _reserve_buffers(
-    number: int, program: int, job_bytes: int, tables: Sequence[bytes], found_bytes: int
-) -> None:
-    buffers = job_bytes, tables, found_bytes
-    _dispatches[number] = webgpu.Dispatch(_device[0], _programs[program], *buffers)
+def _reserve_buffers(number: int, program: int, job_bytes: int, tables: Sequence[bytes]) -> None:
+    _dispatches[number] = _programs[program](job_bytes, tables)
 
 
-def _run_dispatch(dispatch: int, job: bytes, groups: tuple[int, int]) -> bytes:
-    return _dispatches[dispatch].run(job, groups)
+def _run_dispatch(dispatch: int, job: bytes, groups: int) -> bytes:
+    return _dispatches[dispatch](job, groups)
+
+
+def _time_dispatch(dispatch: int, job: bytes, groups: int) -> float:
+    began = time.perf_counter()
+    _run_dispatch(dispatch, job, groups)
+    return time.perf_counter() - began

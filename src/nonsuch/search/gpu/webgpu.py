@@ -1,9 +1,4 @@
-"""The GPUs of this machine, as the package wgpu offers them: by Vulkan, Metal or Direct3D 12.
-
-This file only calls the package; `gpus.py` decides what runs on which GPU. Each call may block, and
-may raise whatever a driver comes up with. It may also end the process, as when a GPU is lost.
-So the program calls it in processes of their own (`process.py`).
-"""
+"""The cards that the package wgpu offers: by Vulkan, Metal or Direct3D 12."""
 
 from __future__ import annotations
 
@@ -13,9 +8,15 @@ import importlib.util
 import logging
 import os
 import sys
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from nonsuch.errors import KernelUnavailable, install_advice
+from nonsuch.search.gpu.driver import Card, Driver, Reserve
+from nonsuch.search.gpu.job_format import FOUND_BYTES
+from nonsuch.search.gpu.wgsl import wgsl_source
+from nonsuch.search.trace.graph import WORD_BITS
+from nonsuch.search.trace.hashes.algorithm import Algorithm
+from nonsuch.search.trace.layouts import Layout
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -25,38 +26,68 @@ if TYPE_CHECKING:
 BACKENDS = ("Vulkan", "Metal", "D3D12")
 """Interfaces with which a GPU may be reached, best first. OpenGL has the same GPUs once more."""
 
-MISSING = f"the package wgpu is not installed; {install_advice('gpu')}"
+GROUPS_MAX = 65_535
+"""Workgroups that WebGPU allows in one dimension."""
+
+LONG_WORDS = "shader-int64"
+"""The feature of a card that has integers of 64 bits."""
+
+NVIDIA = 0x10DE
+"""Its number as a vendor of PCI devices."""
 
 
-class Adapter(NamedTuple):
-    """A GPU that may be opened. `is_software` if it is only a program for the processor.
+class WebGpu(Driver):
+    """A card of any maker. The methods are those of `Driver`."""
 
-    `number` is its index in the list of `adapters`, which has the same order in all processes.
-    """
+    title = "Vulkan, Metal or Direct3D 12"
+    variants = ("plain",)
 
-    name: str
-    driver: str
-    is_software: bool
-    number: int
+    @staticmethod
+    def check_installed() -> None:
+        """It does not import the package."""
+        if importlib.util.find_spec("wgpu") is None:
+            raise KernelUnavailable(f"the package wgpu is not installed; {install_advice('gpu')}")
 
+    @staticmethod
+    def cards() -> list[Card]:
+        """Those of the best interface that has hardware."""
+        if cards := [*_adapter_handles()]:
+            return cards
+        raise KernelUnavailable(
+            "no driver lists a GPU; if there is one, install the driver of its maker, or Mesa's"
+        )
 
-def adapters() -> list[Adapter]:
-    """The GPUs of this machine, each once.
+    @staticmethod
+    def serves(card: Card, algorithm: Algorithm) -> bool:
+        """Some cards have only integers of 32 bits."""
+        return algorithm.bits == WORD_BITS or LONG_WORDS in card.features
 
-    Raises `KernelUnavailable` if the package is missing or does not work here.
-    """
-    return list(_adapter_handles())
+    @staticmethod
+    def usual_variant(_card: Card) -> str:
+        """The only one."""
+        return "plain"
 
+    @staticmethod
+    def source(layout: Layout, _variant: str) -> str:
+        """WGSL."""
+        return wgsl_source(layout)
 
-def check_installed() -> None:
-    """Raise `KernelUnavailable` if the package is missing, without importing it."""
-    if importlib.util.find_spec("wgpu") is None:
-        raise KernelUnavailable(MISSING)
+    def __init__(self, card: Card) -> None:
+        handle = _adapter_handles().get(card)
+        if handle is None:
+            raise KernelUnavailable(f"{card.name} is gone")
+        self._device = handle.request_device_sync(required_features=[*card.features])
+
+    def compile(self, source: str) -> Reserve:
+        """The entry point is `scan`."""
+        module = self._device.create_shader_module(code=source)
+        stage = {"module": module, "entry_point": "scan"}
+        pipeline = self._device.create_compute_pipeline(layout="auto", compute=stage)
+        return functools.partial(_Buffers, self._device, pipeline)
 
 
 @functools.cache
-def _adapter_handles() -> dict[Adapter, wgpu.GPUAdapter]:
-    check_installed()
+def _adapter_handles() -> dict[Card, wgpu.GPUAdapter]:
     is_first_use = "wgpu" not in sys.modules
     # Mesa has a layer that sorts GPUs for a desktop. On a server it prints errors.
     os.environ.setdefault("NODEVICE_SELECT", "1")
@@ -69,58 +100,49 @@ def _adapter_handles() -> dict[Adapter, wgpu.GPUAdapter]:
         logging.getLogger("wgpu").setLevel(logging.CRITICAL + 1)
     with contextlib.suppress(RuntimeError):  # The program has used wgpu before: that is fine too.
         set_instance_extras(backends=["Vulkan", "Metal", "DX12"])
-    by_backend: dict[str, dict[Adapter, wgpu.GPUAdapter]] = {name: {} for name in BACKENDS}
+    by_backend: dict[str, dict[Card, wgpu.GPUAdapter]] = {name: {} for name in BACKENDS}
     for handle in wgpu.gpu.enumerate_adapters_sync():
-        info = handle.info
-        backend = str(info["backend_type"])
-        if backend in by_backend:
-            driver = " ".join(filter(None, (backend, str(info["description"]))))
-            is_software = info["adapter_type"] == "CPU"
-            adapter = Adapter(str(info["device"]), driver, is_software, len(by_backend[backend]))
-            by_backend[backend][adapter] = handle
+        if (group := by_backend.get(str(handle.info["backend_type"]))) is not None:
+            group[_describe_card(handle, len(group))] = handle
     hardware = (group for group in by_backend.values() if not all(a.is_software for a in group))
     return next(hardware, next(filter(None, by_backend.values()), {}))
 
 
-class WebGpu:
-    """An open GPU. Raises `KernelUnavailable` if this machine has it no more."""
-
-    def __init__(self, adapter: Adapter) -> None:
-        handle = _adapter_handles().get(adapter)
-        if handle is None:
-            raise KernelUnavailable(f"{adapter.name} is gone")
-        self.device = handle.request_device_sync()
-
-    def program(self, source: str) -> wgpu.GPUComputePipeline:
-        """Compile a shader whose entry point is `scan`."""
-        module = self.device.create_shader_module(code=source)
-        stage = {"module": module, "entry_point": "scan"}
-        return self.device.create_compute_pipeline(layout="auto", compute=stage)
+def _describe_card(handle: wgpu.GPUAdapter, number: int) -> Card:
+    info = handle.info
+    return Card(
+        name=str(info["device"]),
+        driver=WebGpu,
+        driver_name=f"{info['backend_type']} {info['description']}".rstrip(),
+        number=number,
+        is_software=info["adapter_type"] == "CPU",
+        is_nvidia=info["vendor_id"] == NVIDIA,
+        features=frozenset(handle.features & {LONG_WORDS}),
+    )
 
 
-class Dispatch:
-    """A program with its buffers, to be run any number of times, by one thread.
-
-    The buffers are those of the shader: the job, these tables, and what is found.
-    """
+class _Buffers:
+    """A pipeline with its buffers: a `Run`."""
 
     def __init__(
         self,
-        gpu: WebGpu,
+        device: wgpu.GPUDevice,
         program: wgpu.GPUComputePipeline,
         job_bytes: int,
         tables: Sequence[bytes],
-        found_bytes: int,
     ) -> None:
         import wgpu
 
-        device, usage = gpu.device, wgpu.BufferUsage
+        usage, (rows, *lows) = wgpu.BufferUsage, tables
         self._device = device
         self._program = program
         writable = usage.STORAGE | usage.COPY_DST
         self._job = device.create_buffer(size=job_bytes, usage=writable)
-        self._found = device.create_buffer(size=found_bytes, usage=writable | usage.COPY_SRC)
-        constant = (device.create_buffer_with_data(data=t, usage=usage.STORAGE) for t in tables)
+        self._found = device.create_buffer(size=FOUND_BYTES, usage=writable | usage.COPY_SRC)
+        constant = (
+            device.create_buffer_with_data(data=t, usage=usage.STORAGE)
+            for t in (rows, b"".join(lows))
+        )
         entries = [
             {"binding": binding, "resource": {"buffer": buffer}}
             for binding, buffer in enumerate((self._job, *constant, self._found))
@@ -128,15 +150,15 @@ class Dispatch:
         layout = program.get_bind_group_layout(0)
         self._group = device.create_bind_group(layout=layout, entries=entries)
 
-    def run(self, job: bytes, groups: tuple[int, int]) -> bytes:
-        """Run the workgroups of these two dimensions on a job. Returns what was found."""
+    def __call__(self, job: bytes, groups: int) -> bytes:
+        lines = -(-groups // GROUPS_MAX)
         self._device.queue.write_buffer(self._job, 0, job)
         encoder = self._device.create_command_encoder()
         encoder.clear_buffer(self._found, 0, 4)
         work = encoder.begin_compute_pass()
         work.set_pipeline(self._program)
         work.set_bind_group(0, self._group)
-        work.dispatch_workgroups(*groups)
+        work.dispatch_workgroups(-(-groups // lines), lines)
         work.end()
         self._device.queue.submit([encoder.finish()])
         return bytes(self._device.queue.read_buffer(self._found))

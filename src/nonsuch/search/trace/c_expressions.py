@@ -37,7 +37,7 @@ def expression(
         case Operation.XOR | Operation.PARITY:
             return " ^ ".join(operands)
         case Operation.SWAP:
-            return _byte_swap_text(operands[0], right, unit)
+            return _byte_swap_text(operands[0], right, unit, bits)
         case Operation.CHOOSE:
             e, f, g = operands
             return f"{g} ^ ({e} & ({f} ^ {g}))"
@@ -48,11 +48,10 @@ def expression(
             raise AssertionError(f"{operation} is not an expression")
 
 
-def _byte_swap_text(word: str, right: str, unit: str) -> str:
-    outer = f"({word} << 24{unit}) | ({word} {right} 24{unit})"
-    second = f"({word} & 0xff00{unit}) << 8{unit}"
-    third = f"({word} {right} 8{unit}) & 0xff00{unit}"
-    return f"{outer} | ({second}) | ({third})"
+def _byte_swap_text(word: str, right: str, unit: str, bits: int) -> str:
+    return " | ".join(
+        f"((({word} {right} {n}{unit}) & 255) << {bits - 8 - n}{unit})" for n in range(0, bits, 8)
+    )
 
 
 def _rotation_text(rotation: Rotation, word: str, right: str, unit: str, bits: int) -> str:

@@ -29,6 +29,9 @@ if sys.platform == "win32":
 else:
     CODE_MODEL = {"reloc": "pic", "codemodel": "small"}
 
+CUDA_LIBRARY = "nvcuda.dll" if sys.platform == "win32" else "libcuda.so.1"
+"""NVIDIA's driver. Without the number, the name may lead to a stub of the toolkit."""
+
 
 def architecture() -> str:
     """The architecture of this process as LLVM spells it: "x86_64", "aarch64" …"""

@@ -14,7 +14,7 @@ from nonsuch.work.hashes import TWICE
 from nonsuch.work.puzzle import Puzzle
 
 PORTABLE = SHA256, SHA1, MD5, BLAKE2S
-"""The functions that also browsers and GPUs have code for."""
+"""The functions that also browsers have code for."""
 
 ALGORITHMS = {
     algorithm.name: algorithm
