@@ -76,7 +76,7 @@ def test_python_searches_on_the_card_that_it_names(model):
 @pytest.mark.parametrize("options", [("--engine", "gpu"), ("--device", "1", "--threads", "1")])
 def test_a_command_compiles_its_code_while_it_searches(model, options):
     with contextlib.closing(Process(*SOLVE, *ENDLESS, *options, before=["env"])) as solve:
-        wait_until(lambda: model.events()["launch"] > 1)
+        wait_until(lambda: model.events()["launch"] > model.events()["load"])  # Not a check.
         solve.signal(signal.SIGINT)
         assert solve.wait() == 130
         assert json.loads(solve.output)["gpus"] == ["NVIDIA H200"]
