@@ -202,6 +202,20 @@ def test_a_call_that_never_returns_ends_with_the_process(process: GpuProcess) ->
     assert failed == ["no answer for 0.1 s"]
 
 
+@pytest.mark.posix
+def test_a_job_may_wait_while_the_driver_compiles(process: GpuProcess, tmp_path: Path) -> None:
+    fifo = tmp_path / "compiling"
+    os.mkfifo(fifo)
+    compiling = partial(process.ask, fifo.read_bytes, 100, may_block=True)
+    thread = threading.Thread(target=compiling)
+    thread.start()
+    with fifo.open("wb"):
+        process.ask(partial(time.sleep, 3 * gpuprocess.WATCH_SECONDS), 0.1)
+    thread.join(60)
+    with pytest.raises(DriverFailed, match=r"no answer for 0\.1 s"):
+        process.ask(partial(time.sleep, 1_000), 0.1)
+
+
 def test_a_long_call_follows_a_long_answer_that_was_not_waited_for() -> None:
     """Each is more than a pipe holds, which on Windows is 8 KB."""
     process, halt = GpuProcess(1), Halt()

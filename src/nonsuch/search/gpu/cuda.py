@@ -91,23 +91,23 @@ _FAST_PRODUCTS, _TOO_OLD = "fast products", "too old"
 
 
 @functools.cache
-def _library() -> ctypes.CDLL:
+def _function(name: str) -> ctypes._NamedFuncPointer:
     try:
-        return ctypes.CDLL(processors.CUDA_LIBRARY)
+        function = ctypes.CDLL(processors.CUDA_LIBRARY)[name]
     except OSError as error:
         raise KernelUnavailable(
             f"NVIDIA's driver is missing ({error}); for an NVIDIA card, install it, or start the"
             " container with --gpus all"
         ) from None
+    function.argtypes = SIGNATURES[name]
+    return function
 
 
 def call(name: str, *arguments: object) -> None:
     """Call a function of `SIGNATURES`. Raises `KernelUnavailable`, with the cause."""
-    function = getattr(_library(), name)
-    function.argtypes = SIGNATURES[name]
-    if code := function(*arguments):
+    if code := _function(name)(*arguments):
         text = c_char_p()
-        _library().cuGetErrorString(code, byref(text))
+        _function("cuGetErrorString")(code, byref(text))
         cause = f"{(text.value or b'unknown error').decode()} (error {code} of {name})"
         error = CardInUse if code == ERROR_DEVICE_UNAVAILABLE else KernelUnavailable
         raise error(f"{cause}; {ADVICE[code]}" if code in ADVICE else cause)

@@ -20,7 +20,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import cast
+from typing import NamedTuple, cast
 
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.gpu.driver import Card, CardInUse, Driver, Reserve, Run
@@ -60,6 +60,12 @@ class DriverRefused(DriverFailed):
     """Its error was `CardInUse`."""
 
 
+class _TimeLimit(NamedTuple):
+    stopwatch: Stopwatch
+    seconds_max: float
+    may_block: bool
+
+
 class GpuProcess(Worker):
     """A process that can call a driver, `calls_max` calls at the same time.
 
@@ -79,7 +85,7 @@ class GpuProcess(Worker):
             self._free.put(pipe)
         self._pending_pipes: set[int] = set()
         """The pipes on which a reply is due. It stays so if the thread that asked was halted."""
-        self._limits: dict[int, tuple[Stopwatch, float]] = {}
+        self._limits: dict[int, _TimeLimit] = {}
         """For each pipe that a thread uses: the time of its call, and how long it may take."""
         self._unused: deque[int] = deque()
         self._output = b""
@@ -91,20 +97,22 @@ class GpuProcess(Worker):
             self.end()
             raise
 
-    def ask[T](self, call: Callable[[], T], seconds_max: float) -> T:
+    def ask[T](self, call: Callable[[], T], seconds_max: float, *, may_block: bool = False) -> T:
         """Have a function called there. Raises `DriverFailed`.
 
         If the answer takes longer than `seconds_max`, the process is ended. A pause of the calling
-        process does not count.
+        process does not count, and neither does the time of another call that `may_block`.
         """
-        return cast(T, self.ask_unless(Halt(), call, seconds_max))
+        return cast(T, self.ask_unless(Halt(), call, seconds_max, may_block=may_block))
 
-    def ask_unless[T](self, halt: Halt, call: Callable[[], T], seconds_max: float) -> T | None:
+    def ask_unless[T](
+        self, halt: Halt, call: Callable[[], T], seconds_max: float, *, may_block: bool = False
+    ) -> T | None:
         """The same, but None once `halt` is set."""
         pipe = self._acquire_pipe(halt)
         if pipe is None:
             return None
-        self._limits[pipe] = Stopwatch(WATCH_SECONDS), seconds_max
+        self._limits[pipe] = _TimeLimit(Stopwatch(WATCH_SECONDS), seconds_max, may_block)
         try:
             # The worker reads no call while it waits to send a long reply.
             if pipe in self._pending_pipes and self._wait_for_reply(pipe, halt) is None:
@@ -150,7 +158,10 @@ class GpuProcess(Worker):
         assert self.process.stdout is not None
         with self.process.stdout as stream:
             while self._read_output(stream.fileno()):
-                for stopwatch, seconds_max in self._limits.copy().values():
+                limits = self._limits.copy().values()
+                blocking = [limit for limit in limits if limit.may_block]
+                # A stopwatch that is not read stands still.
+                for stopwatch, seconds_max, _ in blocking or limits:
                     if stopwatch.read() > seconds_max:
                         self.kill(f"no answer for {seconds_max:g} s")
                         self.end()
@@ -192,9 +203,10 @@ class ProcessGpu:
         self._process.ask(partial(_open_device, self._card), COMPILE_SECONDS_MAX)
 
     def program(self, source: str) -> Program:
-        """Compile the driver's `source`."""
+        """Compile the driver's `source`. Meanwhile a driver may hold a lock that jobs need."""
         program = Program(self._process)
-        self._process.ask(partial(_compile_source, program.number, source), COMPILE_SECONDS_MAX)
+        call = partial(_compile_source, program.number, source)
+        self._process.ask(call, COMPILE_SECONDS_MAX, may_block=True)
         return program
 
     def end(self) -> None:
