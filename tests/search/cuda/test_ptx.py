@@ -8,6 +8,7 @@ import pytest
 
 from nonsuch import Decimal, Halt, Hex, Puzzle, Raw
 from nonsuch.search import gpus
+from nonsuch.search.code_loader import general_code
 from nonsuch.search.gpu import ptx
 from nonsuch.search.gpu.cuda import MIXES, Cuda
 from nonsuch.search.gpus import SUFFIX_BYTES_MAX, GpuScanner, gpus_of
@@ -98,6 +99,13 @@ def test_each_function_finds_what_hashlib_finds(name):
 )
 def test_each_kind_of_nonce_and_suffix_finds_what_hashlib_finds(puzzle, width):
     assert_exact(puzzle, width)
+
+
+@pytest.mark.usefixtures("model")
+@pytest.mark.parametrize("name", ["sha256", "blake2s"])
+def test_the_processors_code_hashes_the_block_with_the_high_digits(name):
+    general_code.load(ALGORITHMS[name])
+    assert_exact(Puzzle(bytes(2 * 64 + 58), hash=name), 13)
 
 
 @pytest.mark.parametrize("name", FAMILIES)
