@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 
 import pytest
@@ -106,10 +107,28 @@ def test_solve_goes_on_without_a_card_that_fails(model, monkeypatch, function, r
         monkeypatch.setattr(gpuprocess, "ANSWER_SECONDS_MAX", 2.0)
     begins.touch()
     done = run_here(*SOLVE, *RANGE, "--engine", "gpu")
-    assert json.loads(done.output)["nonce"] == lowest()
+    answer = json.loads(done.output)
+    assert answer["nonce"] == lowest()
+    assert answer["threads"] > 0
     (line,) = done.errors.splitlines()
     assert "continuing without the GPU NVIDIA H200: " in line
     assert reason in line
+
+
+def test_all_processors_take_over_from_the_last_card(model, monkeypatch):
+    monkeypatch.setattr(sys.modules[Searcher.__module__], "default_threads", lambda: 5)
+    begins, halt = model.fault("cuLaunchKernel", 719), Halt()
+    loaded()
+    begins.touch()
+
+    def halt_with_five(_now):
+        if "nonsuch-search-4" in {thread.name for thread in threading.enumerate()}:
+            halt.set()
+
+    endless = range(10**8, 10**15)
+    searcher = Searcher(PUZZLE, endless, Lowest(), threads=0, gpus=gpus_of(), halt=halt)
+    assert searcher.run(halt_with_five).stopped
+    assert searcher.threads == 5
 
 
 @pytest.fixture
