@@ -35,6 +35,7 @@ class Info(msgspec.Struct, forbid_unknown_fields=True):
     fallback: str | None
     gpus: list[dict[str, object]]
     no_gpu: str | None
+    unused_drivers: list[str]
     hashes: list[str]
     search: dict[str, object] | None
 

@@ -119,7 +119,11 @@ def test_a_search_goes_on_when_its_gpu_is_lost(
 @pytest.mark.parametrize(
     ("function", "result", "reason"),
     [
-        ("vkEnumeratePhysicalDevices", CRASH, "Direct3D 12: its driver has ended with SIGABRT"),
+        (
+            "vkEnumeratePhysicalDevices",
+            CRASH,
+            "WebGPU finds no GPU: its driver has ended with SIGABRT",
+        ),
         ("vkCreateDevice", INITIALIZATION_FAILED, "cannot use the GPU llvmpipe.*: Request device"),
     ],
 )

@@ -463,7 +463,7 @@ def listing(*cards: Card) -> Cards:
 def test_without_a_choice_all_gpus_search_that_are_no_software() -> None:
     real, software = (Card(name, WebGpu, "", 0, name == "llvmpipe") for name in ("A", "llvmpipe"))
     assert listing(software, real).chosen("") == [real]
-    with pytest.raises(KernelUnavailable, match="no GPU was found"):
+    with pytest.raises(KernelUnavailable, match="no GPU can be used"):
         listing().chosen("")
 
 

@@ -49,7 +49,9 @@ from nonsuch.search.semaphore import FairSemaphore
 from nonsuch.search.trace.fields import Field, radix_of, word_of
 from nonsuch.search.trace.graph import WORD_BITS
 from nonsuch.search.trace.hashes.algorithm import Algorithm
+from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.search.trace.layouts import Layout
+from nonsuch.support.basics.once_log import log_once
 from nonsuch.support.system.forks import after_fork
 from nonsuch.support.text.streams import errors
 from nonsuch.work.puzzle import Puzzle
@@ -74,7 +76,7 @@ _log = logging.getLogger(__name__)
 
 
 class GpuFailed(KernelUnavailable):
-    """This GPU is not used any more. The log has said why."""
+    """A GPU cannot be opened, or is not used any more."""
 
 
 class Gpu(ScannerKind):
@@ -302,7 +304,11 @@ def _open_unasked() -> tuple[Gpu, ...]:
         if errors.is_tty:
             _advise_idle_card()
         raise
-    return gpus_of("").load(None)
+    try:
+        return gpus_of("").load(None)
+    except GpuFailed as reason:
+        log_once(_log.warning, str(reason))
+        raise
 
 
 @cache
@@ -310,27 +316,30 @@ def _advise_idle_card() -> None:
     from nonsuch.search.gpu.cards import Cards
 
     with Cards() as listed:
-        cards = listed.cards
-    if cards:
-        numbers = ",".join(str(number) for number, _ in enumerate(cards, 1))
-        advice = f'add --device {numbers} (in Python: device="{numbers}")'
-        _log.warning("the GPU %s is not used; to search with it too, %s", cards[0].name, advice)
+        numbered = enumerate(listed.cards, 1)
+    if usable := {str(n): card.name for n, card in numbered if card.driver.serves(card, SHA256)}:
+        numbers, (name, *_) = ",".join(usable), usable.values()
+        advice = f'add --device {numbers}, or in Python call solve(..., device="{numbers}")'
+        _log.warning("the GPU %s is not used; to search with it too, %s", name, advice)
 
 
 def _open_gpus(choice: str) -> tuple[Gpu, ...]:
     """Open these GPUs. Raises `LocalError` if none of them can be used."""
     from nonsuch.search.gpu.cards import Cards
+    from nonsuch.search.gpu.cuda import Cuda
 
     opened: list[Gpu] = []
     reasons: list[str] = []
     with Cards() as listed:
         for card in listed.chosen(choice):
+            if card.is_nvidia and card.driver is not Cuda:
+                _warn_of_slower_driver(card, ". ".join(listed.problems))
             try:
                 opened.append(open_gpu(card, listed.take_process))
             except (DriverFailed, LocalError) as error:  # Also if the system starts no threads.
                 reasons.append(f"{card.name}: {error}")
     if not opened:
-        raise KernelUnavailable(f"cannot use the GPU {reasons[0]}")
+        raise GpuFailed(f"cannot use the GPU {reasons[0]}")
     for reason in reasons:
         _log.warning("continuing without the GPU %s", reason)
     return tuple(opened)
@@ -345,6 +354,11 @@ def open_gpu(card: Card, process_for: Callable[[Card], GpuProcess]) -> Gpu:
         device.end()
         if card.fallback is None or type(error) is not DriverFailed:
             raise
-        slower = card.fallback.driver_name
-        _log.warning("using the GPU %s through %s, which is slower: %s", card.name, slower, error)
+        _warn_of_slower_driver(card.fallback, f"{card.driver.title}: {error}")
     return open_gpu(card.fallback, process_for)
+
+
+def _warn_of_slower_driver(card: Card, reason: str) -> None:
+    _log.warning(
+        "using the GPU %s with %s, which is slower. %s", card.name, card.driver_name, reason
+    )

@@ -5,6 +5,7 @@
  *
  *   MODEL_CARDS    such as "H200:9,K80:3": the name and the major compute capability of each card
  *   MODEL_VERSION  such as 13000
+ *   MODEL_MODE     the compute mode of all cards
  *   MODEL_LOG      a file that gets a line for each module, allocation and launch
  *   MODEL_FAULT    a function, and what it does once the file FAULT_BEGINS exists: the number of an
  *                  error, "hang", or for cuLaunchKernel "wrong"
@@ -133,6 +134,7 @@ CUresult cuDeviceGetAttribute(int *value, CUdevice_attribute attribute, CUdevice
     NEEDS_CARD(device);
     switch (attribute) {
     case CU_DEVICE_ATTRIBUTE_COMPUTE_CAPABILITY_MAJOR: *value = cards[device].major; break;
+    case CU_DEVICE_ATTRIBUTE_COMPUTE_MODE: *value = atoi(variable("MODEL_MODE", "0")); break;
     case CU_DEVICE_ATTRIBUTE_MULTIPROCESSOR_COUNT: *value = 1; break;
     case CU_DEVICE_ATTRIBUTE_CLOCK_RATE: *value = 1000000; break;
     default: return CUDA_ERROR_INVALID_VALUE;
@@ -148,6 +150,7 @@ CUresult cuDevicePrimaryCtxSetFlags(CUdevice device, unsigned int flags) {
 
 CUresult cuDevicePrimaryCtxRetain(CUcontext *context, CUdevice device) {
     NEEDS_CARD(device);
+    REQUIRE(atoi(variable("MODEL_MODE", "0")) != CU_COMPUTEMODE_PROHIBITED, UNKNOWN);
     *context = &cards[device];
     return CUDA_SUCCESS;
 }

@@ -4,6 +4,7 @@ import contextlib
 import hashlib
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -27,6 +28,7 @@ from nonsuch.search.gpu.webgpu import WebGpu
 from nonsuch.search.gpus import GpuScanner, gpus_of, open_gpu
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.trace.fields import Field
+from nonsuch.support.basics import once_log
 from tests.cli.conftest import run_here
 from tests.helpers.needs import lacks
 from tests.processes.conftest import EVENT_SECONDS, Network, Process, answer_of
@@ -206,14 +208,22 @@ def test_one_card_that_cannot_be_opened_leaves_the_others(model, caplog):
 def test_info_lists_the_cards_and_the_driver_that_lists_none(model, tmp_path):
     model.set("NONSUCH_CACHE", str(tmp_path / "cache"))
     model.set("MODEL_CARDS", "NVIDIA H200:9,Tesla K80:3")
-    model.fault("cuModuleLoadData", 223).touch()  # To measure the model would take a minute.
-    facts = json.loads(run_here("info", "--json").output)
+    facts = json.loads(run_here("info", "--hash", "md5", "--json").output)
     assert [(gpu["name"], gpu["driver"]) for gpu in facts["gpus"]] == [
         ("NVIDIA H200", "CUDA 13.0"),
         ("Tesla K80", "CUDA 13.0"),
     ]
-    assert "unset the variable CUDA_DISABLE_PTX_JIT" in facts["gpus"][0]["failure"]
+    assert [[*gpu["rates"]] for gpu in facts["gpus"]] == [["md5"], []]
+    assert "compute capability" in facts["gpus"][1]["failure"]
     assert ["wgpu is not installed" in text for text in facts["unused_drivers"]] == [True]
+
+
+def test_info_shows_no_rate_of_the_processors_for_a_card_that_fails(model, tmp_path):
+    model.set("NONSUCH_CACHE", str(tmp_path / "cache"))
+    model.fault("cuLaunchKernel", 719).touch()
+    (gpu,) = json.loads(run_here("info", "--hash", "md5", "--json").output)["gpus"]
+    assert gpu["rates"] == {}
+    assert "launch failure" in gpu["failure"]
 
 
 A, B = (Card("NVIDIA A", Cuda, "CUDA", number, is_nvidia=True) for number in range(2))
@@ -227,6 +237,12 @@ def test_a_card_of_both_drivers_is_listed_once(monkeypatch):
     expected = [A._replace(fallback=VULKAN_A), B._replace(fallback=VULKAN_B), RADEON]
     assert each_once({Cuda: [A, B], WebGpu: vulkan}) == expected
     assert each_once({Cuda: [], WebGpu: vulkan}) == vulkan
+
+
+def test_a_card_does_not_fall_back_to_one_with_a_longer_name(monkeypatch):
+    monkeypatch.delenv("CUDA_VISIBLE_DEVICES", raising=False)
+    vulkan = [VULKAN_B._replace(name="NVIDIA A Ti"), VULKAN_A]
+    assert each_once({Cuda: [A], WebGpu: vulkan}) == [A._replace(fallback=VULKAN_A)]
 
 
 def test_a_card_that_is_hidden_from_cuda_does_not_come_back_through_vulkan(monkeypatch):
@@ -256,10 +272,33 @@ def test_vulkan_takes_a_card_for_which_cuda_has_no_compiler(model, card_of_both,
     assert gpu.load(FIELD.layout)
 
 
-def test_vulkan_does_not_take_a_card_that_another_program_has_for_itself(model, card_of_both):
-    model.fault("cuDevicePrimaryCtxRetain", 46).touch()
-    with pytest.raises(DriverFailed, match="exclusive mode"):
+@pytest.mark.parametrize(("mode", "error", "cause"), [(3, 46, "exclusive"), (2, 0, "Prohibited")])
+def test_vulkan_does_not_take_a_card_that_is_reserved(model, card_of_both, mode, error, cause):
+    model.set("MODEL_MODE", str(mode))
+    model.fault("cuDevicePrimaryCtxRetain", error).touch()
+    with pytest.raises(DriverFailed, match=cause):
         open_gpu(card_of_both, lambda _card: GpuProcess())
+
+
+@pytest.mark.usefixtures("card_of_both")
+def test_with_the_extra_the_log_says_once_why_a_card_does_not_join(model, caplog):
+    once_log.logged.clear()
+    model.fault("cuDevicePrimaryCtxRetain", 46).touch()
+    for _ in range(2):
+        with pytest.raises(KernelUnavailable):
+            gpus.unasked_gpus().load(None)
+    assert caplog.text.count("cannot use the GPU NVIDIA H200") == 1
+
+
+def test_the_log_says_why_only_vulkan_lists_a_card_of_nvidia(
+    model, card_of_both, monkeypatch, caplog
+):
+    model.fault("cuInit", 803).touch()
+    card = card_of_both.fallback._replace(is_nvidia=True)
+    monkeypatch.setattr(Cards, "chosen", lambda *_: [card])
+    monkeypatch.setattr(gpus, "open_gpu", lambda *_: "open")
+    assert gpus_of().load(None) == ("open",)
+    assert re.search("which is slower. CUDA finds no GPU: .*kernel module", caplog.text)
 
 
 def test_with_the_extra_a_card_joins_unasked(card_of_both):
@@ -274,6 +313,7 @@ def test_without_the_extra_no_card_joins_unasked_and_a_pipe_gets_no_advice(model
 
 
 def test_a_long_search_in_a_terminal_says_once_which_option_uses_the_card(model):
+    model.set("MODEL_CARDS", "Tesla K80:3,NVIDIA H200:9")
     ours, theirs = os.openpty()
     command = [sys.executable, "-m", "nonsuch", *SOLVE, *ENDLESS]
     with (
@@ -290,8 +330,8 @@ def test_a_long_search_in_a_terminal_says_once_which_option_uses_the_card(model)
                 seen += piece
         assert json.load(solve.stdout)["gpus"] == []
     assert seen.count(b"the GPU NVIDIA H200 is not used") == 1
-    assert b"--device 1" in seen
-    assert not model.events()
+    assert b"--device 2," in seen
+    assert not model.events(1)
 
 
 # The choice of a variant.

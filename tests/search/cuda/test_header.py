@@ -67,11 +67,14 @@ def test_a_wrong_signature_or_an_old_symbol_is_found(compiler, prototypes, wrong
 def test_the_numbers_are_those_of_the_header(compiler):
     numbers = {
         "CU_DEVICE_ATTRIBUTE_COMPUTE_CAPABILITY_MAJOR": cuda.ATTRIBUTE_COMPUTE_CAPABILITY_MAJOR,
+        "CU_DEVICE_ATTRIBUTE_COMPUTE_MODE": cuda.ATTRIBUTE_COMPUTE_MODE,
+        "CU_COMPUTEMODE_PROHIBITED": cuda.COMPUTEMODE_PROHIBITED,
         "CU_CTX_SCHED_BLOCKING_SYNC": cuda.CTX_SCHED_BLOCKING_SYNC,
         "(long)CU_STREAM_PER_THREAD": cuda.STREAM_PER_THREAD,
         "CUDA_ERROR_DEVICE_UNAVAILABLE": cuda.ERROR_DEVICE_UNAVAILABLE,
     }
     errors = "OUT_OF_MEMORY STUB_LIBRARY DEVICE_UNAVAILABLE NO_DEVICE JIT_COMPILER_NOT_FOUND"
-    errors += " JIT_COMPILATION_DISABLED SYSTEM_DRIVER_MISMATCH"
+    errors += " JIT_COMPILATION_DISABLED SYSTEM_NOT_READY SYSTEM_DRIVER_MISMATCH"
+    errors += " COMPAT_NOT_SUPPORTED_ON_DEVICE UNKNOWN"
     advised = zip((f"CUDA_ERROR_{name}" for name in errors.split()), cuda.ADVICE, strict=True)
     assert holds(compiler, [f"{name} == {n}" for name, n in (*numbers.items(), *advised)])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib.util
 import platform
 from typing import Annotated
 
@@ -49,7 +50,7 @@ class _Info(msgspec.Struct):
     """The output of `--json`. Rates are hashes per second of one thread, by back end.
 
     `hashes` are the names that --hash takes here. `search` is only measured with --hash.
-    `unused_drivers` says why a driver of GPUs lists none, if another one does.
+    `unused_drivers` says why a driver of GPUs lists none; `no_gpu` has all that, if none lists any.
     """
 
     nonsuch: str
@@ -124,14 +125,16 @@ def _print_kernels(facts: _Info) -> None:
 
 
 def _print_gpus(facts: _Info) -> None:
-    if facts.no_gpu is not None:
-        output.print(f"gpu        none: {facts.no_gpu}")
+    if not facts.gpus:
+        output.print("gpu        none")
     for number, gpu in enumerate(facts.gpus, 1):
-        rates = ", ".join(f"{kind} {format_rate(rate)}" for kind, rate in gpu.rates.items())
-        state = "software, searches only with --device" if gpu.software else gpu.failure or rates
-        output.print(f"gpu        {number}: {gpu.name}, {gpu.driver}: {state}")
+        states = [f"{kind} {format_rate(rate)}" for kind, rate in gpu.rates.items()]
+        states += ["software"] * gpu.software + [*filter(None, [gpu.failure])]
+        if gpu.software or (gpu.rates and importlib.util.find_spec("wgpu") is None):
+            states.append("searches only with --device" + " or --engine gpu" * (not gpu.software))
+        output.print(f"gpu        {number}: {gpu.name}, {gpu.driver}: {', '.join(states)}")
     for problem in facts.unused_drivers:
-        output.print(f"           none by {problem}")
+        output.print(f"           {problem}")
 
 
 def _gather_info(cases: list[Case], search: Comparison | None = None) -> _Info:
@@ -159,7 +162,7 @@ def _gather_info(cases: list[Case], search: Comparison | None = None) -> _Info:
     with Cards() as listed:
         cards, problems = listed.cards, listed.problems
     facts.gpus = [_measure_gpu(number, card, cases) for number, card in enumerate(cards, 1)]
-    facts.no_gpu, facts.unused_drivers = (None, problems) if cards else (". ".join(problems), [])
+    facts.no_gpu, facts.unused_drivers = None if cards else ". ".join(problems), problems
     return facts
 
 
@@ -183,11 +186,12 @@ def _measure_gpu(number: int, card: Card, cases: list[Case]) -> _Gpu:
             gpu.driver = opened.card.driver_name  # It may be the fallback.
             for case in cases:
                 kind, algorithm = case.puzzle.function.name, gpu_algorithm(case.puzzle)
-                if algorithm and opened.serves(algorithm):
-                    gpu.rates[kind] = search_rate(case, GPU_SECONDS, 0, gpus)
+                is_served = algorithm is not None and opened.serves(algorithm)
+                rate = search_rate(case, GPU_SECONDS, 0, gpus) if is_served else 0
+                if is_served and not opened.failure:  # Otherwise processors have taken over.
+                    gpu.rates[kind] = rate
                 else:
-                    gpu.failure = f"it has no code for {kind}"
-            gpu.failure = opened.failure or gpu.failure
+                    gpu.failure = opened.failure or f"it has no code for {kind}"
         except KernelUnavailable as reason:
             gpu.failure = str(reason)
     return gpu

@@ -108,7 +108,7 @@ class TimingJob:
     """A job with random words and hardly a candidate. It grows until it takes 12 to 25 ms."""
 
     def __init__(self, layout: Layout) -> None:
-        self._layout, self.rows = layout, FIRST_NONCES // DECIMAL.row
+        self._layout, self.rows = layout, 1
         self._chunk_rows = DECIMAL.chunk // DECIMAL.row
         sizes = ROW_WORDS * self._chunk_rows, *[DECIMAL.row] * len(layout.vary)
         rng = random.Random(0)

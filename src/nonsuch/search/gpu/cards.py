@@ -50,7 +50,7 @@ class Cards:
                 process = self._processes[driver] = GpuProcess()
                 listed[driver] = process.ask(driver.cards, LIST_SECONDS_MAX)
             except (DriverFailed, LocalError) as reason:
-                self.problems.append(f"{driver.title}: {reason}")
+                self.problems.append(f"{driver.title} finds no GPU: {reason}")
         return listed
 
     def take_process(self, card: Card) -> GpuProcess:
@@ -70,7 +70,7 @@ class Cards:
         names = ", ".join(card.name for card in self.cards)
         software = f"the only GPU is software ({names}); --device uses it anyway"
         raise KernelUnavailable(
-            ". ".join([software if names else "no GPU was found", *self.problems])
+            ". ".join([software if names else "no GPU can be used", *self.problems])
         )
 
     def _matching(self, part: str) -> list[Card]:
@@ -84,7 +84,8 @@ class Cards:
         if not matching:
             names = ", ".join(f"{number} ({card.name})" for number, card in numbered)
             message = f"there is no GPU {part[:80]!r}; choose from {names}"
-            raise LocalError(". ".join([message, *self.problems]))
+            has_hardware = not all(card.is_software for card in self.cards)
+            raise LocalError(message if has_hardware else ". ".join([message, *self.problems]))
         return matching
 
 
@@ -100,7 +101,7 @@ def each_once(listed: Mapping[type[Driver], Sequence[Card]]) -> list[Card]:
     twins = [card for card in listed[WebGpu] if card.is_nvidia and not is_restricted]
     cards = []
     for card in listed[Cuda]:
-        twin = next((other for other in twins if card.name in other.name), None)
+        twin = next((other for other in twins if other.name == card.name), None)
         twins = [other for other in twins if other is not twin]
         cards.append(card._replace(fallback=twin))
     return cards + [card for card in listed[WebGpu] if not card.is_nvidia]

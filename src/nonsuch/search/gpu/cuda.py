@@ -48,7 +48,9 @@ VERSION_MIN = 11_000
 NAME_BYTES_MAX = 256
 
 # Numbers of cuda.h.
+ATTRIBUTE_COMPUTE_MODE = 20
 ATTRIBUTE_COMPUTE_CAPABILITY_MAJOR = 75
+COMPUTEMODE_PROHIBITED = 2
 CTX_SCHED_BLOCKING_SYNC = 4
 STREAM_PER_THREAD = 2
 ERROR_DEVICE_UNAVAILABLE = 46
@@ -83,7 +85,10 @@ ADVICE = {
     100: f"check nvidia-smi and the variable {VISIBLE_VARIABLE}",
     221: "install the library libnvidia-ptxjitcompiler of NVIDIA's driver",
     223: "unset the variable CUDA_DISABLE_PTX_JIT",
+    802: "start the service nvidia-fabricmanager",
     803: "the driver's library does not fit its kernel module: restart the machine after an update",
+    804: "remove the package cuda-compat from the container, or install a newer driver",
+    999: "load the kernel module nvidia_uvm, or restart the machine",
 }
 """What a user can do about these errors."""
 
@@ -160,9 +165,9 @@ class Cuda(Driver):
         return [_describe_card(n, version) for n in range(_number_from("cuDeviceGetCount"))]
 
     @staticmethod
-    def serves(_card: Card, _algorithm: Algorithm) -> bool:
-        """A word of 64 bits is two registers, so each card serves all."""
-        return True
+    def serves(card: Card, _algorithm: Algorithm) -> bool:
+        """All functions or none: a word of 64 bits is two registers."""
+        return _TOO_OLD not in card.features
 
     @staticmethod
     def usual_variant(card: Card) -> str:
@@ -177,9 +182,12 @@ class Cuda(Driver):
     def __init__(self, card: Card) -> None:
         if _TOO_OLD in card.features:
             raise KernelUnavailable(
-                f"CUDA needs a compute capability of {CAPABILITY_MIN}.0 or more"
+                f"CUDA needs a compute capability of {CAPABILITY_MIN}.0 or more; Vulkan may reach"
+                " this card, with the extra `gpu`"
             )
         _initialize()
+        if attribute_of(card.number, ATTRIBUTE_COMPUTE_MODE) == COMPUTEMODE_PROHIBITED:
+            raise CardInUse("its compute mode is Prohibited: choose another card with --device")
         device, self._context = _number_from("cuDeviceGet", card.number), c_void_p()
         # By default, a thread that waits for the card keeps a processor busy.
         call("cuDevicePrimaryCtxSetFlags_v2", device, CTX_SCHED_BLOCKING_SYNC)

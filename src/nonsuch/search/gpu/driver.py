@@ -43,7 +43,7 @@ class Card(NamedTuple):
 
 
 class CardInUse(KernelUnavailable):
-    """Another program has the card for itself, so no other driver may take it either."""
+    """The card is reserved for another program or use, so no other driver may take it either."""
 
 
 class Driver(ABC):

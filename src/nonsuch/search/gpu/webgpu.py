@@ -39,14 +39,17 @@ NVIDIA = 0x10DE
 class WebGpu(Driver):
     """A card of any maker. The methods are those of `Driver`."""
 
-    title = "Vulkan, Metal or Direct3D 12"
+    title = "WebGPU"
     variants = ("plain",)
 
     @staticmethod
     def check_installed() -> None:
         """It does not import the package."""
         if importlib.util.find_spec("wgpu") is None:
-            raise KernelUnavailable(f"the package wgpu is not installed; {install_advice('gpu')}")
+            advice = install_advice("gpu")
+            raise KernelUnavailable(
+                f"the package wgpu is not installed; for GPUs that are not NVIDIA's, {advice}"
+            )
 
     @staticmethod
     def cards() -> list[Card]:
@@ -54,7 +57,7 @@ class WebGpu(Driver):
         if cards := [*_adapter_handles()]:
             return cards
         raise KernelUnavailable(
-            "no driver lists a GPU; if there is one, install the driver of its maker, or Mesa's"
+            "if there is one, install its maker's or Mesa's driver for Vulkan, Metal or Direct3D 12"
         )
 
     @staticmethod
