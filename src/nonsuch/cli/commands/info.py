@@ -131,7 +131,7 @@ def _print_gpus(facts: _Info) -> None:
         states = [f"{kind} {format_rate(rate)}" for kind, rate in gpu.rates.items()]
         states += ["software"] * gpu.software + [*filter(None, [gpu.failure])]
         if gpu.software or (gpu.rates and importlib.util.find_spec("wgpu") is None):
-            states.append("searches only with --device" + " or --engine gpu" * (not gpu.software))
+            states.append("searches only on request, as with --device")
         output.print(f"gpu        {number}: {gpu.name}, {gpu.driver}: {', '.join(states)}")
     for problem in facts.unused_drivers:
         output.print(f"           {problem}")
