@@ -77,6 +77,8 @@ class Machine:
 def machine(monkeypatch, tmp_path):
     finish_loading()
     monkeypatch.setenv(CACHE_VARIABLE, str(tmp_path))
+    # If an earlier test has asked for it at a real time, the invented clock never reaches that.
+    code_loader.general_code.load(LAYOUT.algorithm)
     made = Machine(monkeypatch)
     if len(made.names) == 1:
         pytest.skip("there is no choice here")
