@@ -131,7 +131,7 @@ def race(request: pytest.FixtureRequest, network: Network) -> Race:
     keeper.wait_for("listening")
     made = Race(network, "--difficulty", "1", "--keeper", f"127.0.0.1:{port}")
     for node in made.nodes.values():
-        node.wait_for("ledger joined")
+        node.first("ledger joined")
     return made
 
 
@@ -363,7 +363,7 @@ def test_a_keeper_that_is_killed_and_comes_back_loses_no_claim(network: Network)
     keeper.wait_for("listening")
     race = Race(network, "--difficulty", "1", "--keeper", f"127.0.0.1:{port}")
     for node in race.nodes.values():
-        node.wait_for("ledger joined")
+        node.first("ledger joined")
     keeper.kill()
     for node in race.nodes.values():
         node.wait_for("keeper lost")
@@ -419,7 +419,7 @@ def test_a_node_can_be_the_keeper_too(network: Network) -> None:
     )
     first.wait_for("listening", address=f"127.0.0.1:{port}")
     race = Race(network, "--difficulty", "1", "--keeper", f"127.0.0.1:{port}")
-    race.nodes["Node2"].wait_for("ledger joined")
+    race.nodes["Node2"].first("ledger joined")
     assert race.send("Node2", "from afar") == RECEIVED
     (entry,) = race.wait_for_entries(1)
     check_entry(entry, zeros=2)
