@@ -143,7 +143,10 @@ def job_of(network, nonces):
     return network.submit(TEXT, nonces[-1], "--start", str(nonces.start), "--hash", "md5")
 
 
-@pytest.mark.parametrize(("function", "result", "reason"), FAULTS)
+@pytest.mark.parametrize(
+    ("function", "result", "reason"),
+    [*FAULTS[:2], pytest.param(*FAULTS[2], marks=pytest.mark.full)],  # It waits for ten seconds.
+)
 def test_a_miner_searches_on_its_card_and_goes_on_without_it(
     model, network, function, result, reason
 ):
