@@ -132,7 +132,7 @@ class GeneralCode:
         return found[:count].tolist()
 
     def midstate(self, blocks: bytes, state: State = (), hashed: int = 0) -> State:
-        """As the function in `trace/midstates.py`, but some 50 times as fast."""
+        """As the function in `trace/midstates.py`, but compiled."""
         algorithm, size = self._algorithm, self._algorithm.block_size
         words = array(algorithm.word_form, state or algorithm.initial)
         self._functions["midstate"](
