@@ -153,7 +153,8 @@ def function_row(gpu: Gpu, name: str, hashcat: Hashcat, options: argparse.Namesp
 
 def kernel_rate(gpu: Gpu, field: Field) -> float:
     job = TimingJob(field.layout)
-    (seconds,) = job.seconds([gpu.load(field.layout, is_retimed=True)], rounds=5)
+    program = gpu.load(field.layout, is_retimed=True)
+    (seconds,) = gpu.call(partial(job.seconds, [program], rounds=5))
     return job.rows * DECIMAL.row / seconds
 
 

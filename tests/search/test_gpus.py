@@ -232,13 +232,23 @@ def test_a_long_search_gets_a_gpu_while_it_runs(gpu: Gpu) -> None:
 @pytest.mark.parametrize("overhead", [0.0, 0.003])
 def test_a_gpu_is_never_busy_for_more_than_50_ms(rate: float, overhead: float) -> None:
     """However long the parts are that a search would give it."""
-    rng, size, longest = random.Random(1), JobSize(), 0.0
+    rng, size, longest = random.Random(1), JobSize(Field(PUZZLE, 8).layout), 0.0
     for _ in range(200):
         nonces = min(size.nonces, int(10 ** rng.uniform(4, 12)))
         seconds = overhead + nonces / rate
         longest = max(longest, seconds)
         size.learn(nonces, seconds)
     assert 0.04 < longest <= 0.05 + overhead
+
+
+@pytest.mark.parametrize("name", ["sha256d", "sha512d", "sha3_512"])
+def test_the_first_job_of_a_slow_puzzle_is_about_as_much_work_as_a_plain_one(name) -> None:
+    def operations(puzzle: Puzzle) -> int:
+        layout = Field(puzzle, 8).layout
+        graph, output = layout.traced(ternary=True)
+        return JobSize(layout).nonces * graph.census(output).total() * graph.bits
+
+    assert operations(Puzzle("a", suffix=bytes(500), hash=name)) < 4 * operations(PUZZLE)
 
 
 # GPUs that fail.

@@ -208,7 +208,7 @@ class GpuScanner(Scanner):
         self._after_prefix = after_prefix(field.algorithm, field.puzzle.prefix)
         self._program = gpu.program(field.layout) or gpu.load(field.layout)
         self._dispatch = self._reserve_buffers()
-        self._size = buffers.JobSize()
+        self._size = buffers.JobSize(field.layout)
         self._digests: Sequence[bytes] = ()
 
     def digests(self, _puzzle: Puzzle, _nonces: Sequence[int]) -> Sequence[bytes]:

@@ -24,7 +24,7 @@ from nonsuch.search.gpu.job_format import (
 from nonsuch.search.gpu.process import Dispatch, Program
 from nonsuch.search.halt import Halt
 from nonsuch.search.trace.fields import DECIMAL, ROW_WORDS, Field, offset_of
-from nonsuch.search.trace.graph import WORD_MASK, WORD_SIZE
+from nonsuch.search.trace.graph import WORD_BITS, WORD_MASK, WORD_SIZE
 from nonsuch.search.trace.hashes.algorithm import Algorithm, State
 from nonsuch.search.trace.layouts import Layout
 from nonsuch.search.trace.midstates import last_state
@@ -40,7 +40,7 @@ JOB_SECONDS_MAX = 0.05
 """How long a GPU may be busy with one job. Meanwhile it draws nothing on the screen."""
 
 FIRST_NONCES = 2**18
-"""Nonces of the first job: a slow GPU needs 10 ms for them."""
+"""Nonces of the first job, with one block of 32-bit words: a slow GPU needs 10 ms for them."""
 
 GROWTH = 4
 """A job has at most this many times as many nonces as the one before it."""
@@ -53,8 +53,9 @@ _CHECK_ROWS = 3
 class JobSize:
     """How many `nonces` the next job may have, by what the last ones took."""
 
-    def __init__(self) -> None:
-        self.nonces = FIRST_NONCES
+    def __init__(self, layout: Layout) -> None:
+        block_cost = (layout.algorithm.bits // WORD_BITS) ** 2  # Longer words, and more rounds.
+        self.nonces = FIRST_NONCES // (block_cost * (layout.blocks + layout.double))
 
     def learn(self, nonces: int, seconds: float) -> None:
         """A job of `nonces` nonces took `seconds`.
