@@ -111,12 +111,12 @@ def gpu_lines(gpu: Gpu, options: argparse.Namespace) -> Iterator[str]:
     hashcat = Hashcat(options.hashcat, gpu.name)
     yield from (f"{gpu.name}, {gpu.card.driver_name}; {hashcat.described}.", "")
     if "functions" in options.parts:
-        columns = "Function", "Exact", "Variant", "Kernel", "Search", "hashcat", "Ratio", "Bound"
+        columns = "Hash", "Exact", "Variant", "Kernel", "Search", "hashcat", "Ratio", "Bound"
         rows = (function_row(gpu, name, hashcat, options) for name in options.only or TRACED)
         yield from pages.table(columns, rows)
         yield ""
     if "commands" in options.parts:
-        columns = "Function", "First answer, empty caches", "First answer"
+        columns = "Hash", "First answer, empty caches", "First answer"
         columns += (f"`solve` of {options.long_seconds:g} s ÷ kernel", "A pool's job ÷ kernel")
         rows = (command_row(gpu, name, options) for name in options.only or COMMAND_FUNCTIONS)
         yield from pages.table(columns, rows)
