@@ -53,7 +53,7 @@ from nonsuch.search.trace.hashes.sha256 import SHA256
 from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.basics.once_log import log_once
 from nonsuch.support.system.forks import after_fork
-from nonsuch.support.text.streams import errors
+from nonsuch.support.text import streams
 from nonsuch.work.puzzle import Puzzle
 
 SUFFIX_BYTES_MAX = 500
@@ -301,7 +301,7 @@ def _open_unasked() -> tuple[Gpu, ...]:
     try:
         WebGpu.check_installed()
     except KernelUnavailable:
-        if errors.is_tty:
+        if streams.errors.is_tty:
             _advise_idle_card()
         raise
     try:
