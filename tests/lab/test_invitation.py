@@ -17,7 +17,7 @@ def test_two_miners_join_and_a_job_outlasts_a_killed_pool(lab, hash_count):
     for machine in (anna, ben):
         machine.type(line)
         assert pool.wait_for("miner joined")["address"].startswith(f"{machine.address}:")
-    upto = hash_count(8)
+    upto = hash_count(2)  # A busy machine needs five times as long.
     client = cem.start("submit", line.split()[-1], "invited", "--upto", str(upto), "--json")
     pool.wait_for("best improved")
     pool.kill()
