@@ -377,7 +377,7 @@ def test_a_pool_without_a_trial_is_found_by_an_answer(monkeypatch):
         (HashesScenario, 1070),
         (HashesScenario, 1169),
         (HashesScenario, 552193269),
-        (RelayScenario, 453),
+        pytest.param(RelayScenario, 453, marks=pytest.mark.timeout(600)),  # Over a simulated hour.
     ],
 )
 @pytest.mark.parametrize("has_trial", [True, False])
