@@ -38,8 +38,9 @@ from nonsuch.networks.pool.server import (
 )
 from nonsuch.networks.pool.server.audit_queue import AuditQueue
 from nonsuch.networks.pool.server.fair_share import Flow
+from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 from nonsuch.networks.pool.server.job_queue import JobQueue
-from nonsuch.networks.pool.server.miner_record import MinerRecord, Standing
+from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import LOCAL, Capacity, Core, Effect, Event, Received, Search
 from nonsuch.scenarios.every_step import PAIRS
@@ -341,8 +342,12 @@ def test_a_pool_in_which_only_the_oldest_jobs_take_turns_is_found(monkeypatch):
     assert "client-endless" in str(_first_failure(monkeypatch, Pool))
 
 
-def test_a_pool_that_keeps_the_shards_of_ended_jobs_is_found(monkeypatch):
-    monkeypatch.setattr(Standing, "forget_job", lambda *_: None)
+def test_a_pool_that_keeps_ended_jobs_is_found(monkeypatch):
+    def keeps(pool, job, forget=JobLifecycle._forget_job):
+        pool.kept = getattr(pool, "kept", ()), job
+        forget(pool, job)
+
+    monkeypatch.setattr(JobLifecycle, "_forget_job", keeps)
     assert "still refers to jobs that have ended" in str(_first_failure(monkeypatch, Pool))
 
 
@@ -435,8 +440,8 @@ def test_a_pool_whose_miners_audit_themselves_after_a_reconnection_is_found(monk
 
 
 def test_a_pool_that_audits_no_job_of_a_node_is_found(monkeypatch):
-    def skips(policy, miner, entry, choose=audit_policy.AuditPolicy._audit_range, **more):
-        return None if entry.job.is_transient else choose(policy, miner, entry, **more)
+    def skips(policy, miner, job, entry, choose=audit_policy.AuditPolicy._audit_range, **more):
+        return None if job.is_transient else choose(policy, miner, job, entry, **more)
 
     monkeypatch.setattr(trial, "STAGES", ())
     monkeypatch.setattr(scenario, "NODE_SEEDS", 1)

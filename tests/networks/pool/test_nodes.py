@@ -341,9 +341,10 @@ def test_a_cancelled_job_leaves_no_shard_that_waits_for_its_audit():
     client, miner = table.client(), table.miner()
     client.says(submit(10**9))
     miner.works()
-    assert table.statistics.miners_described[0].unaudited == 1
+    (shard,) = next(iter(table.pool.miners.by_peer.values())).standing.unaudited
+    assert shard.waits
     client.says(Withdraw("job"))
-    assert table.statistics.miners_described[0].unaudited == 0
+    assert not shard.waits
 
 
 # What people see.

@@ -636,8 +636,9 @@ def seated(miners: ConnectedMiners, number: int, rate: float) -> MinerRecord:
 
 
 def audit_of(suspect: MinerRecord, count: int) -> Audit:
-    entry = Unaudited(Job(JobOpened("job", FORM, 0, 10**6, None), 0.0), 0, count)
-    return Audit(entry, suspect, Scan(count, (), None), quota_for(count), 0, count, 0.0)
+    job = Job(JobOpened("job", FORM, 0, 10**6, None), 0.0)
+    entry = Unaudited.of(job, 0, count)
+    return Audit(job, entry, suspect, Scan(count, (), None), quota_for(count), 0, count, 0.0)
 
 
 def test_an_audit_waits_a_while_for_an_auditor_who_is_not_slow() -> None:

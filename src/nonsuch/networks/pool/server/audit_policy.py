@@ -10,7 +10,7 @@ both lists are correct. If one list lacks a share of the other, that miner has l
 on a wire without evidence names only its lowest nonce; there, a lower one is the proof.
 
 **What a lie costs.** A miner that is caught loses its leases, and all its shards since the last
-audit that it passed are searched again.
+audit that it passed are searched again. If their job has ended, its answer is marked as doubtful.
 
 **What a passed audit is worth.** An audit of a piece says little, because the missing share may be
 elsewhere in the shard. Only when the pieces add up to a whole lease does the pool trust the leases
@@ -29,6 +29,7 @@ from functools import partial
 from nonsuch.networks.pool import facts, messages, records
 from nonsuch.networks.pool.miner_mistakes import likely_mistake
 from nonsuch.networks.pool.server.audit_queue import WORTH_SHARES, Audit, AuditVerdict
+from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.result_validation import Quota, Scan, quota_for, validate_result
@@ -43,6 +44,10 @@ never more than `UNAUDITED_KEPT_MAX` shards if auditors only do pieces."""
 
 UNAUDITED_KEPT_MAX = 1024
 """Shards that are remembered of a miner if auditors are so slow that they only do pieces."""
+
+ENDED_KEPT_MAX = 2**16
+"""Unconfirmed shards of a miner above which those of ended jobs are forgotten. Audits confirm them
+long before, unless a cluster outruns all auditors."""
 
 
 class AuditPolicy:
@@ -110,9 +115,8 @@ class AuditPolicy:
             self._finish_audit(audit, miner, scan)
         else:
             miner.standing.drift_of(job).add(scan.expected, len(scan.shares))
-            entry = Unaudited(job, lease.start, scan.stop)
             miner.standing.trial_of(job).nonces += lease.searched
-            self._accept_or_audit(miner, entry, scan, lease.quota, lease)
+            self._accept_or_audit(miner, job, lease.start, scan, lease.quota, lease)
 
     def _update_miner_rate(self, lease: LeaseRecord, count: int) -> None:
         pool = self._pool
@@ -147,59 +151,71 @@ class AuditPolicy:
     def _accept_or_audit(
         self,
         miner: MinerRecord,
-        entry: Unaudited,
+        job: Job,
+        start: int,
         scan: Scan,
         quota: Quota | None,
         lease: LeaseRecord | None = None,
     ) -> None:
         """Record a shard as done, on disk too unless it will be audited."""
-        miner.standing.unaudited.append(entry)
-        self._pool.searchers[entry.job].add(miner.standing)
+        entry = Unaudited.of(job, start, scan.stop)
         count, stands_for = entry.stop - entry.start, lease.stands_for if lease else 0
         # If all nonces are shares, the pool has hashed them all.
         is_optional = stands_for and self._pool.audit_queue.fraction(miner) < 1
-        is_tiny = entry.job.total <= SHARES_EXPECTED or is_optional
+        is_tiny = job.total <= SHARES_EXPECTED or is_optional
         if is_tiny and len(scan.shares) == count:
-            nonces = None
-            self._confirm_trial(miner, entry, stands_for, count)
-        elif stands_for:
-            nonces = range(entry.start, entry.stop)
-        else:
-            nonces = self._audit_range(miner, entry, doubtful=scan.doubtful)
+            self._confirm_trial(miner, job, start, stands_for, count)
+            self._save_done_shard(job, entry)
+            return
+        self._note_unaudited(miner, entry)
+        nonces: range | None = range(entry.start, entry.stop)
+        if not stands_for:
+            nonces = self._audit_range(miner, job, entry, doubtful=scan.doubtful)
         if nonces is not None:
             entry.waits = True
             quota = quota or quota_for(count)
-            audit = Audit(entry, miner, scan, quota, entry.start, entry.stop, self._pool.now)
+            audit = Audit(job, entry, miner, scan, quota, entry.start, entry.stop, self._pool.now)
             audit.narrow(nonces)
-            is_suspect = entry.job.is_slow and miner.standing.slow_drift.suspicious
+            is_suspect = job.is_slow and miner.standing.slow_drift.suspicious
             audit.holds = scan.doubtful or is_suspect or stands_for > 0
             audit.stands_for = stands_for
             audit.is_express = lease is not None and lease.is_express
             self._pool.audit_queue.add(audit)
         else:
-            self._save_done_shard(entry)
+            self._save_done_shard(job, entry)
+
+    def _note_unaudited(self, miner: MinerRecord, entry: Unaudited) -> None:
+        """The shards of a node's ended jobs go at once: the pool keeps no answer to mark."""
+        unaudited = miner.standing.unaudited
+        while unaudited and not (unaudited[0].waits or self._pool.open_job_of(unaudited[0])):
+            if len(unaudited) < ENDED_KEPT_MAX and not unaudited[0].is_transient:
+                break
+            unaudited.popleft()
+        unaudited.append(entry)
 
     def _confirm_trial(
-        self, miner: MinerRecord, entry: Unaudited, stands_for: int, shares: float
+        self, miner: MinerRecord, job: Job, start: int, stands_for: int, shares: float
     ) -> None:
-        trial, cheats = miner.standing.trial_of(entry.job), self._pool.counts["cheats"]
-        trial.confirm(stands_for, entry.start, shares, miner.speed.slots, cheats)
+        trial, cheats = miner.standing.trial_of(job), self._pool.counts["cheats"]
+        trial.confirm(stands_for, start, shares, miner.speed.slots, cheats)
 
-    def _audit_range(self, miner: MinerRecord, entry: Unaudited, *, doubtful: bool) -> range | None:
+    def _audit_range(
+        self, miner: MinerRecord, job: Job, entry: Unaudited, *, doubtful: bool
+    ) -> range | None:
         """Which nonces of a shard are searched again: none, all, or a piece."""
         pool, count = self._pool, entry.stop - entry.start
         fraction = pool.audit_queue.fraction(miner)
-        pieces = pool.audit_queue.piece_count(miner, entry.job, count, fraction)
-        if not self._decide_on_audit(miner, fraction, pieces, entry) and not doubtful:
+        pieces = pool.audit_queue.piece_count(miner, job, count, fraction)
+        if not self._decide_on_audit(miner, job, count, fraction, pieces) and not doubtful:
             return None
         index = pool.rng.randrange(pieces) if pieces > 1 else 0
         begin, end = count * index // pieces, count * (index + 1) // pieces
         return range(entry.start + begin, entry.start + end)
 
     def _decide_on_audit(
-        self, miner: MinerRecord, fraction: float, pieces: int, entry: Unaudited
+        self, miner: MinerRecord, job: Job, count: int, fraction: float, pieces: int
     ) -> bool:
-        standing, job, audit_queue = miner.standing, entry.job, self._pool.audit_queue
+        standing, audit_queue = miner.standing, self._pool.audit_queue
         if pieces > 1 or not fraction or job.is_slow:
             standing.forget_oldest(UNAUDITED_KEPT_MAX)
         standing.since_audit += 1
@@ -210,10 +226,9 @@ class AuditPolicy:
         drift = standing.slow_drift if job.is_slow else standing.drift
         if not (chosen or overdue or (drift.suspicious and is_settled)):
             return False
-        count = (entry.stop - entry.start) // pieces
         # Many slots outrun the auditors as a fast one does, although each shard is short enough.
         is_cluster = miner.speed.slots > 1 and not (drift.suspicious or audit_queue.is_fixed(miner))
-        if (pieces > 1 or is_cluster) and audit_queue.is_behind(miner, job, count):
+        if (pieces > 1 or is_cluster) and audit_queue.is_behind(miner, job, count // pieces):
             return False
         standing.since_audit = 0
         if pieces == 1 and not job.is_slow:
@@ -221,20 +236,20 @@ class AuditPolicy:
             standing.drift.clear()
         return True
 
-    def _save_done_shard(self, entry: Unaudited) -> None:
+    def _save_done_shard(self, job: Job, entry: Unaudited) -> None:
         """Write a shard to disk as done. If it is to be audited, that comes first."""
-        job, start, stop = entry.job, entry.start, entry.stop
+        start, stop = entry.start, entry.stop
         nonce, digest, more = journal_fields(job, job.nonces_to_save(start, stop))
         seconds = int(100 * (self._pool.now - job.began_at)) / 100
         done = records.ShardDone(job.id, start, stop - start, nonce, digest, seconds, more)
         self._pool.changes.append((job, done))
 
-    def _requeue_shard(self, miner: MinerRecord, entry: Unaudited) -> None:
+    def _requeue_shard(self, miner: MinerRecord, job: Job, entry: Unaudited) -> None:
         """Search a shard with far too few shares again: the audit of a piece cannot confirm it."""
         if entry in miner.standing.unaudited:
             miner.standing.unaudited.remove(entry)
-            self._pool.search_again(entry.job, entry.start, entry.stop)
-            self._pool.changes.append((entry.job, None))
+            self._pool.search_again(job, entry.start, entry.stop)
+            self._pool.changes.append((job, None))
 
     # The end of an audit.
 
@@ -279,19 +294,18 @@ class AuditPolicy:
         return True
 
     def _on_audit_passed(self, audit: Audit, auditor: MinerRecord | None) -> None:
-        standing, entry = audit.suspect.standing, audit.entry
+        standing, job, entry = audit.suspect.standing, audit.job, audit.entry
         self._pool.counts["audits"] += 1
         if audit.scan.doubtful and not audit.is_whole:
-            self._requeue_shard(audit.suspect, entry)
+            self._requeue_shard(audit.suspect, job, entry)
         elif entry in standing.unaudited:
             standing.confirm(entry, audit.part)
-            self._save_done_shard(entry)
+            self._save_done_shard(job, entry)
         if (audit.is_whole or entry.is_worth_one) and not audit.job.is_slow:
             standing.drift.clear()
-        self._confirm_trial(audit.suspect, entry, audit.stands_for, audit.quota.expected)
-        name, job = audit.suspect.name, audit.job.id
-        passed = facts.AuditPassed(name, _name_of(auditor), job, audit.start, audit.stop)
-        self._pool.emit(passed)
+        self._confirm_trial(audit.suspect, job, entry.start, audit.stands_for, audit.quota.expected)
+        names = audit.suspect.name, _name_of(auditor)
+        self._pool.emit(facts.AuditPassed(*names, job.id, audit.start, audit.stop))
 
     def _on_audit_failed(
         self, audit: Audit, scan: Scan, missed: int, auditor: MinerRecord | None
@@ -303,10 +317,9 @@ class AuditPolicy:
             # keep the others busy with audits alone.
             unaudited.remove(audit.entry)
             if auditor is None:
-                self._save_done_shard(audit.entry)
+                self._save_done_shard(audit.job, audit.entry)
             else:
-                entry = Unaudited(audit.job, audit.start, audit.stop)
-                self._accept_or_audit(auditor, entry, scan, audit.quota)
+                self._accept_or_audit(auditor, audit.job, audit.start, scan, audit.quota)
         name, job = suspect.name, audit.job.id
         failed = facts.AuditFailed(name, _name_of(auditor), job, audit.start, audit.stop, missed)
         self._pool.emit(failed)
@@ -327,11 +340,13 @@ class AuditPolicy:
         pool.counts["cheats"] += 1
         pool.reports.catches.append((pool.now, miner.peer))
         pool.changes += [(audit.job, None) for audit in pool.audit_queue.drop(suspect=miner)]
+        of_ended_jobs = [entry for entry in standing.unaudited if not pool.open_job_of(entry)]
         redone = self._void_unaudited_shards(miner)
         shares, expected = standing.shares
         name, address, results = miner.name, miner.address, miner.results
         # Report the reason before its consequences.
         pool.emit(facts.Cheated(name, address, reason, shares, expected, results, redone))
+        pool.doubt_answers(name, of_ended_jobs)
         peer = pool.sessions.get(miner.peer)
         if peer is not None:
             pool.drop(peer, f"cheating: {reason}", cause="cheated")
@@ -340,8 +355,8 @@ class AuditPolicy:
         """Free the shards that no audit has confirmed. Returns how many nonces they have."""
         pool, redone = self._pool, 0
         for entry in miner.standing.unaudited:
-            job, count = entry.job, entry.stop - entry.start
-            if pool.jobs.get(job.id) is job:
+            if job := pool.open_job_of(entry):
+                count = entry.stop - entry.start
                 redone += pool.search_again(job, entry.start, entry.stop)
                 pool.emit(facts.ShardVoided(miner.name, job.id, entry.start, entry.stop))
                 pool.changes.append((job, records.ShardVoided(job.id, entry.start, count)))

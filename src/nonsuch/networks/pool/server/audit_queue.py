@@ -90,7 +90,7 @@ class AuditVerdict(NamedTuple):
 
 
 class Audit(msgspec.Struct, eq=False):
-    """The nonces [start, stop) of a shard, `entry`, that are to be searched again.
+    """The nonces [start, stop) of a shard, `entry`, that are searched again for a `job`.
 
     `scan` is what the suspect reported for them. `testimony` is an auditor that found nothing
     wrong, and its result; if one of the two results is doubtful, the pool repeats the audit. If
@@ -98,6 +98,7 @@ class Audit(msgspec.Struct, eq=False):
     `is_express` are those of the suspect's lease.
     """
 
+    job: Job
     entry: Unaudited
     suspect: MinerRecord
     scan: Scan
@@ -111,11 +112,6 @@ class Audit(msgspec.Struct, eq=False):
     holds: bool = False
     stands_for: int = 0
     is_express: bool = False
-
-    @property
-    def job(self) -> Job:
-        """The job that waits for this audit."""
-        return self.entry.job
 
     @property
     def count(self) -> int:
@@ -266,6 +262,7 @@ class AuditQueue:
 
     def finish(self, audit: Audit) -> None:
         """End an audit. Its job no longer waits for it."""
+        audit.entry.waits = False
         self._update_counts(audit, -1)
 
     def _update_counts(self, audit: Audit, change: int) -> None:

@@ -27,9 +27,8 @@ from __future__ import annotations
 
 import math
 import random
-from collections import Counter, defaultdict, deque
-from collections.abc import Iterable
-from weakref import WeakSet
+from collections import Counter, deque
+from collections.abc import Iterable, Sequence
 
 from nonsuch.core import Server
 from nonsuch.errors import RemoteProtocolError
@@ -41,7 +40,7 @@ from nonsuch.networks.pool.server.fair_share import order_of
 from nonsuch.networks.pool.server.job import Job, Shard
 from nonsuch.networks.pool.server.job_queue import JobQueue
 from nonsuch.networks.pool.server.lease_reports import LeaseReports
-from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Standing
+from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.result_validation import Scan
 from nonsuch.networks.pool.server.shard_size import ShardSize, seconds_min
 from nonsuch.networks.pool.server.slow_hashes import OWN, SlowHashQueue
@@ -90,8 +89,6 @@ class JobLifecycle(Server[PoolSession]):
         self.jobs: dict[str, Job] = {}
         self.active: dict[str, Job] = {}
         self.audited: dict[str, Job] = {}
-        self.searchers = defaultdict[Job, WeakSet[Standing]](WeakSet)
-        """The miners that may have unaudited shards of a job, as long as anything knows them."""
         self._unvisited: list[str] = []
         self.leases: dict[int, LeaseRecord] = {}
         self.reports = LeaseReports(
@@ -451,6 +448,14 @@ class JobLifecycle(Server[PoolSession]):
         self.job_queue.update(job)
         return count
 
+    def open_job_of(self, shard: Unaudited) -> Job | None:
+        """The job of this shard, unless it has ended."""
+        job = self.jobs.get(shard.job)
+        return job if job is not None and job.order == shard.order else None
+
+    def doubt_answers(self, miner: str, shards: Sequence[Unaudited]) -> None:
+        """This miner was caught, and the jobs of these unconfirmed shards have ended."""
+
     def stop_own_audit(self, audit: Audit) -> Audit:
         """Stop the audit that the pool does itself: a miner does it now, or it is not needed."""
         self.audit_queue.own = None
@@ -508,8 +513,6 @@ class JobLifecycle(Server[PoolSession]):
         """Remove the last references to a job that has ended."""
         del self.audited[job.id]
         self.active.pop(job.id, None)
-        for standing in self.searchers.pop(job, ()):
-            standing.forget_job(job)
         for miner in self.miners.forget_job(job):
             self.send(miner.peer, messages.Retire(job.id))
 

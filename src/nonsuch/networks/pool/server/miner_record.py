@@ -120,14 +120,23 @@ class Unaudited(msgspec.Struct, eq=False, gc=False):
     """A shard that a miner returned and that no audit has confirmed; `waits` for its own audit.
 
     `passed` adds up, in shards, what audits of it and of later shards have confirmed. There may be
-    millions of these. `gc=False` is safe, because no reference cycle goes through one.
+    millions of these, and they outlast their jobs. So each has only the id of its `job`, and the
+    `order` that tells it from a later job with that id.
     """
 
-    job: Job
+    job: str
+    order: int
+    is_slow: bool
+    is_transient: bool
     start: int
     stop: int
     waits: bool = False
     passed: float = 0.0
+
+    @classmethod
+    def of(cls, job: Job, start: int, stop: int) -> Unaudited:
+        """The shard [start, stop) of this job."""
+        return cls(job.id, job.order, job.is_slow, job.is_transient, start, stop)
 
     @property
     def is_worth_one(self) -> bool:
@@ -135,7 +144,7 @@ class Unaudited(msgspec.Struct, eq=False, gc=False):
         return self.passed >= PASSED_MIN
 
 
-class Standing(msgspec.Struct, eq=False, weakref=True):
+class Standing(msgspec.Struct, eq=False):
     """How far a miner is trusted.
 
     `drift` compares the number of its shares with the expected number. Slow functions give few
@@ -169,10 +178,6 @@ class Standing(msgspec.Struct, eq=False, weakref=True):
         drift, slow = self.drift, self.slow_drift
         return drift.observed + slow.observed, round(drift.expected + slow.expected, 1)
 
-    def forget_job(self, job: Job) -> None:
-        """A job has ended, so none of its shards can be searched again."""
-        self.unaudited = deque(entry for entry in self.unaudited if entry.job is not job)
-
     def forget_oldest(self, most: int) -> None:
         """Keep at most `most` shards to be audited later, and all that wait for their own audit."""
         while len(self.unaudited) > most and not self.unaudited[0].waits:
@@ -184,11 +189,10 @@ class Standing(msgspec.Struct, eq=False, weakref=True):
         A shard is confirmed when the parts add up to a whole one, unless its own audit is open.
         Honest work with fast functions says nothing of the work with slow ones.
         """
-        entry.waits = False
         unaudited = iter(self.unaudited)
         remaining: deque[Unaudited] = deque()
         for shard in unaudited:
-            shard.passed += part if shard.job.is_slow == entry.job.is_slow else 0.0
+            shard.passed += part if shard.is_slow == entry.is_slow else 0.0
             if shard.waits or not shard.is_worth_one:
                 remaining.append(shard)
             if shard is entry:
