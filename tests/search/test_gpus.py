@@ -188,10 +188,11 @@ def test_two_gpus_share_a_search(card: Card) -> None:
     assert searcher.gpus == (card.name, card.name)
 
 
-@pytest.mark.usefixtures("card")
-def test_a_short_search_is_over_before_a_gpu_has_code(capsys: pytest.CaptureFixture[str]) -> None:
-    assert run(["solve", "short", "--upto", "200_000", "--engine", "gpu", "--device", "1,1"]) == 0
-    assert re.search(r"^work .*, (1|4) threads?$", capsys.readouterr().out, re.MULTILINE)
+def test_a_short_search_waits_for_the_gpu(card: Card, capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["solve", "short", "--upto", "50_000", "--engine", "gpu", "--device", "1"]) == 0
+    (work,) = re.findall(r"^work .*", capsys.readouterr().out, re.MULTILINE)
+    assert card.name in work
+    assert "thread" not in work
 
 
 @pytest.mark.parametrize("puzzle", [Puzzle("a", hash="sha512"), Puzzle("a", suffix=bytes(501))])

@@ -4,6 +4,7 @@ Each stripe is searched with the fastest code that is in memory when it begins. 
 loaded or compiled beside the search (`code_loader.py`), and the next stripe has it.
 
 Some threads may have a GPU, which is faster code for their stripes, once it is open (`gpus.py`).
+If GPUs search alone, their threads wait for that code.
 
 scrypt has code of its own, which needs several tables for each thread (`scrypt/scanner.py`).
 
@@ -155,6 +156,12 @@ class ScannerChoice:
             return ScryptKind(scrypt, self._tables)
         return Library(HasherScanner if self._uses_hashers else HashlibScanner)
 
+    def must_wait(self, segment: Segment, gpu: Gpu | None) -> bool:
+        """Whether GPUs search alone, and this one's code for the segment is still to come."""
+        if self.threads or gpu is None or segment.field is None:
+            return False
+        return gpu.expects_code(segment.field.layout)
+
     def stripe_stop(
         self, kind: ScannerKind, segment: Segment, start: int, wanted: int | None
     ) -> int:
@@ -186,6 +193,9 @@ class ScannerChoice:
         """How many nonces take so little time that the calling thread searches them alone."""
         if self._is_costly or self._is_trial_of_gpus:
             return 0
+        if not self.threads and self._start < self._stop:  # Only nonces that are too few for a GPU.
+            first = self.segments.at(self._start)
+            return 0 if first.field else min(first.stop - self._start, SHORT_NONCES)
         has_help = self.wants_hashers and self.threads > 1 and len(hashers) > 1
         return (HASHLIB_STRIPE_NONCES if has_help else SHORT_NONCES) // self._weight
 

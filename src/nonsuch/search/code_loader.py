@@ -103,6 +103,12 @@ class CodeLoader[K: Hashable, T]:
             if not start_if_allowed(thread):
                 make()
 
+    def is_coming(self, key: K) -> bool:
+        """Ask for the code, whether or not it pays. False once it is there, or cannot be made."""
+        self.missed(key, 0, self._worth_nonces)
+        entry = self._ensure_entry(key)
+        return entry.value is None and entry.error is None
+
     def load(self, key: K) -> T:
         """The code, when it is there. Raises `LocalError`, or `KernelUnavailable`."""
         entry = self._ensure_entry(key)

@@ -5,11 +5,11 @@ turn: while one hashes again what it got, the GPU works for the other. Their par
 as long as those of other threads, some hundredths of a second, so every GPU and every processor
 gets work by its measured rate. A job takes at most 50 ms (`JobSize`), so a desktop stays smooth.
 
-**No search waits for a GPU.** It is opened, and its code compiled, once enough nonces were searched
-without it (`code_loader.py`). A long search then gets the fastest variant of that code
-(`gpu/variants.py`). The driver runs in a process of its own (`gpu/process.py`). A search thread
-waits for its answer, but not after it was halted, and not for ever. A program that ends does not
-wait: it ends the process.
+**A search waits for a GPU's code only if GPUs search alone.** Otherwise a GPU is opened, and its
+code compiled, once enough nonces were searched without it (`code_loader.py`). A long search then
+gets the fastest variant of that code (`gpu/variants.py`). The driver runs in a process of its own
+(`gpu/process.py`). A search thread waits for its answer, but not after it was halted, and not for
+ever. A program that ends does not wait: it ends the process.
 
 **A GPU that fails is left out**, with one line in the log, until the program ends: if its driver
 raises an error, ends its process or does not answer, if new code does not find the candidates of a
@@ -20,11 +20,10 @@ continues without it, and searches its last part again.
 from __future__ import annotations
 
 import atexit
-import contextlib
 import logging
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from functools import cache, partial
 
 from nonsuch.errors import KernelUnavailable, LocalError
@@ -98,7 +97,7 @@ class Gpu(ScannerKind):
             worth_seconds=TIMING_WORTH_SECONDS,
             is_daemon=True,
         )
-        self._streams = FairSemaphore(STREAMS)
+        self.streams = FairSemaphore(STREAMS)
         self._lock = threading.Lock()
         self._device = device
         atexit.register(self._end_process)
@@ -126,6 +125,11 @@ class Gpu(ScannerKind):
         if nonces and not known_variant(self.card, layout) and self.program(layout):
             self._timings.missed(layout, nonces, ahead)
 
+    def expects_code(self, layout: Layout) -> bool:
+        """Whether code for this layout is still to come. If it is missing, this asks for it."""
+        is_missing = not self.failure and self.program(layout) is None
+        return is_missing and self._programs.is_coming((layout, self._variant(layout)))
+
     def _variant(self, layout: Layout) -> str:
         return known_variant(self.card, layout) or self.card.driver.usual_variant(self.card)
 
@@ -134,15 +138,6 @@ class Gpu(ScannerKind):
         field = segment.field
         assert field is not None, "only a field has code"
         return per_version(puzzle, halt, lambda version: GpuScanner(field.of(version), halt, self))
-
-    @contextlib.contextmanager
-    def streams_held(self, count: int, halt: Halt) -> Iterator[None]:
-        """Wait until this many streams have no job, or until `halt` is set."""
-        is_taken = self._streams.acquire(count, lambda: halt)
-        try:
-            yield
-        finally:
-            self._streams.release(count * is_taken)
 
     def call[T](self, work: Callable[[], T]) -> T:
         """Have the driver do this. Raises `GpuFailed` if it fails."""
@@ -182,7 +177,7 @@ class Gpu(ScannerKind):
         def program(variant: str) -> Program:
             return self._programs.load((layout, variant))
 
-        alone = partial(self.streams_held, STREAMS, Halt())
+        alone = partial(self.streams.held, STREAMS, Halt())
         return self.call(partial(timed_variant, self.card, layout, program, alone))
 
 
@@ -253,7 +248,7 @@ class GpuScanner(Scanner):
         row, first = field.radix.row, field.row_of(start)
         rows = -(-(stop - first) // row)
         job = buffers.field_job(field, self._after_prefix, first, rows, limit)
-        with self._gpu.streams_held(1, self._halt):
+        with self._gpu.streams.held(1, self._halt):
             began = time.perf_counter()
             found = self._gpu.call(partial(self._dispatch.run, job, workgroups(rows), self._halt))
         if found is None:

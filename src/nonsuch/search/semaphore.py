@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 POLL_SECONDS = 0.02
 """How often a thread that waits looks whether it should give up."""
@@ -37,6 +38,15 @@ class FairSemaphore:
             finally:
                 self._waiting.remove(ticket)
                 self._changed.notify_all()
+
+    @contextlib.contextmanager
+    def held(self, amount: int, halt: object) -> Iterator[None]:
+        """Hold this much during the block. Once `halt` is true, the block may run without it."""
+        is_taken = self.acquire(amount, lambda: halt)
+        try:
+            yield
+        finally:
+            self.release(amount * is_taken)
 
     def release(self, amount: int) -> None:
         """Add this much."""

@@ -85,6 +85,51 @@ def test_a_command_compiles_its_code_while_it_searches(model, options):
         assert json.loads(solve.output)["gpus"] == ["NVIDIA H200"]
 
 
+@pytest.mark.parametrize("goal", [("--upto", "50_000"), ("--zeros", "4"), RANGE])
+def test_cards_that_search_alone_search_a_short_range_too(model, goal):
+    done = run_here(*SOLVE, *goal, "--engine", "gpu")
+    answer = json.loads(done.output)
+    assert answer["nonce"] == json.loads(run_here(*SOLVE, *goal, "--threads", "1").output)["nonce"]
+    assert (len(answer["gpus"]), answer["threads"], done.errors) == (1, 0, "")
+
+
+@pytest.mark.parametrize("goal", [("--upto", "9999"), ("--zeros", "1")])
+def test_the_log_says_that_the_nonces_are_too_few_for_a_card(model, goal):
+    once_log.logged.clear()
+    model.set("MODEL_CARDS", "NVIDIA H200:9,NVIDIA H200:9")
+    done = run_here(*SOLVE, *goal, "--engine", "gpu")
+    answer = json.loads(done.output)
+    assert (answer["gpus"], answer["threads"]) == ([], 1)
+    assert "in place of the GPUs: the nonces are too few" in done.errors
+
+
+def test_a_timeout_does_not_wait_for_the_code_of_a_card(model):
+    begins = model.fault("cuModuleLoadData", "hang")
+    gpus_of("").load(None)
+    begins.touch()
+    began = time.monotonic()
+    run_here(*SOLVE, *RANGE, "--engine", "gpu", "--timeout", "0.3")
+    assert time.monotonic() - began < gpuprocess.COMPILE_SECONDS_MAX / 2
+
+
+def test_the_threads_of_failed_cards_keep_to_the_allowed_processors(model, monkeypatch):
+    model.set("MODEL_CARDS", "NVIDIA H200:9,NVIDIA H200:9")
+    model.set("SLURM_CPUS_PER_TASK", "1")
+    model.fault("cuLaunchKernel", 719).touch()
+    searching, counts, search_stripe = set(), [], Searcher._search_stripe
+
+    def counted(searcher, stripe, scanner):
+        searching.add(scanner)
+        counts.append(len(searching))
+        search_stripe(searcher, stripe, scanner)
+        searching.remove(scanner)
+
+    monkeypatch.setattr(Searcher, "_search_stripe", counted)
+    searcher = Searcher(PUZZLE, NONCES, Lowest(), threads=0, gpus=gpus_of())
+    assert searcher.run().proof.nonce == lowest()
+    assert (max(counts), searcher.threads) == (1, 1)
+
+
 def test_a_search_frees_its_buffers(model):
     gpu = loaded()
     for _ in range(3):
