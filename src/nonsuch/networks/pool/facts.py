@@ -25,6 +25,12 @@ CAUGHT = (
 )
 """A reason that lasts, although the miners come and go."""
 
+DOUBTFUL = (
+    "the answer may miss a better or earlier nonce, because a miner that searched for it was caught"
+    " cheating later; to be sure, submit the job again"
+)
+"""The only `why` of a finished job."""
+
 HIGHEST = "the highest hash"
 """The only value of `wanted` that is not a target."""
 
@@ -238,6 +244,14 @@ class AnswerStored(reporting.Fact, frozen=True):
 
     question: JobContinued
     answer: JobFinished
+    doubtful: bool = False
+
+
+class AnswersDoubted(_OfMiner, frozen=True):
+    """The answers of these `jobs` rest on unaudited shards of a miner that was caught cheating."""
+
+    jobs: tuple[str, ...]
+    then: str = "each answer may miss a better or earlier nonce; to be sure, submit its job again"
 
 
 class JobEnded(_OfJob, frozen=True):
@@ -493,6 +507,11 @@ class Progressed(_OfJob, frozen=True):
     count: int = 1
     found: int = 0
     expected: float = 0.0
+
+    @property
+    def doubtful(self) -> bool:
+        """Whether the pool has marked its answer; `why` then says what that means."""
+        return self.finished and bool(self.why)
 
     @property
     def why_waiting(self) -> str:

@@ -15,6 +15,7 @@ from collections.abc import Iterable
 import msgspec
 
 from nonsuch.errors import LocalError
+from nonsuch.networks.pool.facts import DOUBTFUL
 from nonsuch.networks.pool.messages import COUNT_MAX, Answer, PuzzleForm, Status, Submit
 from nonsuch.protocols.frames import record_codec
 from nonsuch.work.ranges import RangeSet
@@ -111,7 +112,10 @@ class JobSnapshot(_Record, frozen=True, tag=4):
 
 
 class JobClosed(_Record, frozen=True, tag=5):
-    """The answer, kept for clients that come back. It is `fetched` once a client was sent it."""
+    """The answer, kept for clients that come back. It is `fetched` once a client was sent it.
+
+    It is `doubtful` if it rests on unaudited shards of a miner that was caught cheating later.
+    """
 
     opened: JobOpened
     nonce: int | None
@@ -119,11 +123,19 @@ class JobClosed(_Record, frozen=True, tag=5):
     seconds: float
     more: tuple[int, ...] = ()
     fetched: bool = False
+    doubtful: bool = False
 
     @property
     def size(self) -> int:
         """Its bytes, with the proofs that were found."""
         return self.opened.size(len(self.more))
+
+    @property
+    def last_proof(self) -> int | None:
+        """The proof that ended the search; None if the answer depends on the whole range."""
+        nonces = self.answer.nonces
+        has_all = self.opened.target is not None and len(nonces) == self.opened.count
+        return nonces[-1] if has_all else None
 
     @property
     def answer(self) -> Answer:
@@ -141,7 +153,8 @@ class JobClosed(_Record, frozen=True, tag=5):
             text = ""
         found = 0 if opened.target is None or self.nonce is None else 1 + len(self.more)
         progress = opened.job, total, total, 0.0, 0, self.seconds, self.nonce
-        return Status(*progress, characters=text, count=opened.count, found=found)
+        why = DOUBTFUL if self.doubtful else ""
+        return Status(*progress, why=why, characters=text, count=opened.count, found=found)
 
 
 class JobScheduled(_Record, frozen=True, tag=6):
@@ -155,12 +168,15 @@ class JobScheduled(_Record, frozen=True, tag=6):
 class JobGone(_Record, frozen=True, tag=7):
     """All that is left of a job. Its answer has `expired`; otherwise the job was cancelled.
 
-    `user` is that of the job; it is empty in the records of earlier releases.
+    `user` is that of the job; it is empty in the records of earlier releases. For the other
+    fields of an expired answer see `JobClosed`.
     """
 
     job: str
     expired: bool
     user: str = ""
+    doubtful: bool = False
+    last_proof: int | None = None
 
 
 _OfOpenJob = JobOpened | ShardDone | ShardVoided | JobScheduled | JobSnapshot

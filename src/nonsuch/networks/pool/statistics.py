@@ -35,6 +35,10 @@ class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
     has `found` some of its `count` proofs. `owner` is the name of its user, and it is `mine` if
     that user has asked. Of a job that is `gone`, the pool has only the id and the state.
 
+    An answer is `fetched` once its user has read it. It is `doubtful`, also after it has expired,
+    if a miner that searched for it was caught cheating later: it may miss a better or earlier
+    nonce. To be sure, submit the job again.
+
     `leases`, `returned` and `audits` count its shards, and `watchers` its clients.
 
     >>> with nonsuch.LocalPool(1) as pool:
@@ -69,6 +73,8 @@ class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
     found: int = 0
     expected: float = 0.0
     gone: Literal["", "cancelled", "expired"] = ""
+    fetched: bool = False
+    doubtful: bool = False
 
     @property
     def state(self) -> JobState | Literal["expired"]:

@@ -111,7 +111,7 @@ class ClientJobs:
     # Requests of clients. Each method raises `RemoteError` if it refuses the request.
 
     def submit(self, peer: PoolSession, submit: messages.Submit) -> None:
-        """Accept a job, or watch it if it is already known."""
+        """Accept a job, or watch it if it is already known. Its user can repeat a doubtful one."""
         pool = self.pool
         if pool.settings.refuses_jobs:
             raise self.refusal(peer, submit, pool.settings.refuses_jobs)
@@ -121,8 +121,10 @@ class ClientJobs:
         if existing is not None:
             if (existing.opened.question, existing.opened.stays) != (opened.question, opened.stays):
                 raise self.refusal(peer, submit, messages.ID_IN_USE)
-            self.watch(peer, messages.Watch(submit.job), fetches=not submit.detached)
-            return
+            is_doubtful = isinstance(existing, records.JobClosed) and existing.doubtful
+            if not (is_doubtful and existing.opened.user == opened.user):
+                self.watch(peer, messages.Watch(submit.job), fetches=not submit.detached)
+                return
         if submit.again and (gone := self.finished.gone.get(submit.job)) and not gone.expired:
             raise self.refusal(peer, submit, CANCELLED, "cancelled")
         if limit := self.limits.refusal(opened, len(self.watched.get(peer.number, ()))):

@@ -4,6 +4,9 @@ It keeps `PoolSettings.finished_max` answers. If there are more, it first delete
 then the others. Of each kind it takes the oldest of the user that holds the most, so one user's
 batch costs the others nothing. It then still knows that the answer has expired, as it knows that a
 job was cancelled. It forgets these ids by the same rule.
+
+If a miner is caught cheating, the answers that rest on its unaudited shards become *doubtful*, also
+expired ones. The pool does not search again by itself: a client may have used the answer already.
 """
 
 from __future__ import annotations
@@ -11,12 +14,15 @@ from __future__ import annotations
 import heapq
 from bisect import bisect_left, insort
 from collections import Counter, OrderedDict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import batched
 
 from msgspec.structs import replace
 
+from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.records import JOB_SUBJECT, JobClosed, JobGone
 from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
+from nonsuch.networks.pool.server.miner_record import Unaudited
 
 ANSWERS_BYTES_MAX = 2**26
 ANSWERS_MIN = 1000
@@ -29,6 +35,9 @@ as fetched, but the connection may have broken, or the program may have kept onl
 GONE_MAX = 50_000
 """Cancelled jobs and expired answers whose ids the pool remembers. It first forgets those of the
 user that has the most."""
+
+NAMED_AT_ONCE_MAX = 50
+"""Ids of doubtful answers in one log line: some 1,000 characters. Further ones get more lines."""
 
 
 class Holdings:
@@ -78,6 +87,8 @@ class FinishedJobs:
         self.gone: dict[str, JobGone] = {}
         self._orders: dict[str, int] = {}
         self._fetched, self._unfetched, self._gone = Holdings(), Holdings(), Holdings()
+        self._doubted = Holdings()
+        """Those of the fetched answers that are doubtful."""
         self._bytes = self._fetched_bytes = 0
 
     def keep(self, closed: JobClosed, order: int) -> None:
@@ -85,7 +96,8 @@ class FinishedJobs:
         self._add(closed, order)
         while holdings := self._holdings_to_cut():
             oldest, order = self._remove(holdings.oldest_of_largest())
-            self.mark_gone(JobGone(oldest.opened.job, expired=True, user=oldest.opened.user), order)
+            job, user = oldest.opened.job, oldest.opened.user
+            self.mark_gone(JobGone(job, True, user, oldest.doubtful, oldest.last_proof), order)
 
     def _holdings_to_cut(self) -> Holdings | None:
         """Those of which an answer must expire; None if there is room for all."""
@@ -109,6 +121,8 @@ class FinishedJobs:
         room = max(closed.size * settings.finished_max, settings.job_bytes_max)
         holdings = self._fetched if closed.fetched else self._unfetched
         holdings.add(closed.opened.user, job, order, room)
+        if closed.fetched and closed.doubtful:
+            self._doubted.add(closed.opened.user, job, order)
 
     def _remove(self, job: str) -> tuple[JobClosed, int]:
         closed, order = self.kept.pop(job), self._orders.pop(job)
@@ -116,6 +130,8 @@ class FinishedJobs:
         self._fetched_bytes -= closed.size * closed.fetched
         holdings = self._fetched if closed.fetched else self._unfetched
         holdings.remove(closed.opened.user, job, order)
+        if closed.fetched and closed.doubtful:
+            self._doubted.remove(closed.opened.user, job, order)
         return closed, order
 
     def mark_fetched(self, job: str, person: str) -> None:
@@ -125,11 +141,33 @@ class FinishedJobs:
             self._add(replace(closed, fetched=True), self._remove(job)[1])
             self._pool.replace(JOB_SUBJECT + job, self.kept[job])
 
+    def mark_doubtful(self, miner: str, shards: Iterable[Unaudited]) -> None:
+        """Mark and name the answers that rest on these shards of a caught miner, each only once."""
+        jobs = dict.fromkeys(shard.job for shard in shards if self._casts_new_doubt(shard))
+        for job in jobs:
+            if job in self.kept:
+                closed, order = self._remove(job)
+                self._add(replace(closed, doubtful=True), order)
+            else:
+                self.gone[job] = replace(self.gone[job], doubtful=True)
+            self._pool.replace(JOB_SUBJECT + job, self.kept.get(job) or self.gone[job])
+        for named in batched(jobs, NAMED_AT_ONCE_MAX, strict=False):
+            self._pool.emit(facts.AnswersDoubted(miner, named))
+
+    def _casts_new_doubt(self, shard: Unaudited) -> bool:
+        if self._orders.get(shard.job) != shard.order:
+            return False  # The job is forgotten, or was one of a node or a relay.
+        ended = self.kept.get(shard.job) or self.gone[shard.job]
+        if ended.doubtful or (isinstance(ended, JobGone) and not ended.expired):
+            return False
+        return (last := ended.last_proof) is None or shard.start < last
+
     def of_user(
         self, user: str, after: int = 0, *, only_unfetched: bool
     ) -> Iterator[tuple[int, JobClosed | JobGone]]:
-        """This user's jobs by their order, and with it."""
-        kinds = [self._unfetched] + ([] if only_unfetched else [self._fetched, self._gone])
+        """This user's jobs by their order, and with it. A doubtful answer is always among them."""
+        others = [self._doubted] if only_unfetched else [self._fetched, self._gone]
+        kinds = [self._unfetched, *others]
         for order, job in heapq.merge(*(kind.after(user, after) for kind in kinds)):
             yield order, self.kept.get(job) or self.gone[job]
 
@@ -146,8 +184,11 @@ class FinishedJobs:
             self.forget(self._gone.oldest_of_largest())
 
     def forget(self, job: str) -> None:
-        """Forget that this job is gone, if it is."""
-        if gone := self.gone.pop(job, None):
+        """Forget this job's answer, or that it is gone, if the pool has either."""
+        if job in self.kept:
+            self._remove(job)
+            self._pool.replace(JOB_SUBJECT + job, None)
+        elif gone := self.gone.pop(job, None):
             self._gone.remove(gone.user, job, self._orders.pop(job))
             self._pool.replace(JOB_SUBJECT + job, None)
 

@@ -116,6 +116,7 @@ def stored_answers(kept: Mapping[str, JobClosed]) -> Iterator[facts.AnswerStored
         yield facts.AnswerStored(
             facts.JobContinued(job.job, job.first, job.last, job.text, "", done, *options),
             facts.JobFinished(job.job, *answer),
+            closed.doubtful,
         )
 
 
@@ -142,12 +143,19 @@ def finished_statistics(closed: JobClosed) -> JobStatistics:
         priority=opened.priority,
         count=opened.count,
         found=status.found,
+        fetched=closed.fetched,
+        doubtful=closed.doubtful,
     )
 
 
 def gone_statistics(gone: JobGone) -> JobStatistics:
     """The same for a job of which the pool has only the id."""
-    return JobStatistics(job=gone.job, mine=True, gone="expired" if gone.expired else "cancelled")
+    return JobStatistics(
+        job=gone.job,
+        mine=True,
+        gone="expired" if gone.expired else "cancelled",
+        doubtful=gone.doubtful,
+    )
 
 
 def best_so_far(job: Job) -> facts.BestImproved:

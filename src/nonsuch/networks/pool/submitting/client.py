@@ -201,7 +201,7 @@ class Client:
         Of your own jobs, those with the highest `priority` run. With `detach=True`, the call waits
         until the pool has the job on disk, and the job goes on when the client closes. A job with
         an id of your own, `job`, is detached too. The same call later gives the same job, also if
-        that has finished or was cancelled.
+        that has finished or was cancelled. Only a `doubtful` answer is searched again.
 
         Raises `LocalError` for an invalid argument. A refusal of the pool is the job's exception.
         """
@@ -275,7 +275,7 @@ class Client:
 
     def jobs(self) -> list[JobStatistics]:
         """The open jobs of all users, and your finished ones whose answer you have not fetched."""
-        return self._fetch_jobs(messages.Ask(answers=True))
+        return [job for job in self._fetch_jobs(messages.Ask(answers=True)) if not job.fetched]
 
     def own_jobs(self) -> list[JobStatistics]:
         """Your jobs that the pool knows: open, finished, cancelled, and with an expired answer.
