@@ -509,11 +509,6 @@ class Progressed(_OfJob, frozen=True):
     expected: float = 0.0
 
     @property
-    def doubtful(self) -> bool:
-        """Whether the pool has marked its answer; `why` then says what that means."""
-        return self.finished and bool(self.why)
-
-    @property
     def why_waiting(self) -> str:
         """Why no miner can work for the job; empty if one can, or if the job needs none."""
         needs_none = self.finished or self.paused or self.done >= self.total

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import islice
+from textwrap import wrap
 
 from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.cli.progress import expected_of, has_end
-from nonsuch.networks.pool.facts import HIGHEST
+from nonsuch.networks.pool.facts import DOUBTFUL, HIGHEST
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.support.text.formatting import (
     format_age,
@@ -51,7 +52,7 @@ def listed_jobs(jobs: Sequence[JobStatistics]) -> list[JobStatistics]:
     """The jobs for a short table, in their order. A large batch hides no other owner or state."""
     seen, ranks = Counter[tuple[bool, str, str]](), []
     for index, job in sorted(enumerate(jobs), key=lambda pair: -pair[1].priority):
-        seen[group := (job.mine, job.owner, job.state)] += 1
+        seen[group := (job.mine, job.owner, _format_state(job))] += 1
         ranks.append((seen[group], not job.mine, job.state != "running", index))
     return [jobs[index] for index in sorted(rank[-1] for rank in sorted(ranks)[:JOBS_LISTED_MAX])]
 
@@ -66,6 +67,8 @@ def table_lines(jobs: Sequence[JobStatistics], width: int) -> Iterator[str]:
         yield from [line] if cell else [printable(job.job), line]
     if any(cell.startswith(_EXPECTED) for cell in columns.get("done", ())):
         yield f"{_EXPECTED} of the expected work; a job with a target may need more than 100%"
+    if any(job.doubtful for job in jobs):
+        yield from wrap(f"doubtful: {DOUBTFUL}", width)
 
 
 def _columns_that_fit(jobs: Sequence[JobStatistics], width: int) -> Columns:
@@ -86,7 +89,7 @@ def _main_columns(jobs: Sequence[JobStatistics]) -> Columns:
     return _nonempty_columns(
         {
             "job": [printable(job.job) for job in jobs],
-            "state": ["finished" if job.finished else job.state for job in jobs],
+            "state": [*map(_format_state, jobs)],
             "done": [*map(_format_progress, jobs)],
             # The seconds of a finished job say how long it took, not how old it is.
             "age": ["" if job.finished else format_age(job.seconds) for job in jobs],
@@ -115,6 +118,10 @@ def _nonempty_columns(columns: Columns) -> Columns:
 def _table_width(columns: Columns) -> int:
     widths = (max(map(width_of, [title, *cells])) for title, cells in columns.items())
     return sum(widths) + _GAP_WIDTH * (len(columns) - 1)
+
+
+def _format_state(job: JobStatistics) -> str:
+    return "doubtful" if job.doubtful else "finished" if job.finished else job.state
 
 
 def _format_progress(job: JobStatistics) -> str:

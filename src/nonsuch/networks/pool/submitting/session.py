@@ -387,6 +387,8 @@ class ClientSession:
         self._resolve_requests(job._id, messages.Watch, job)
 
     def _on_status(self, status: messages.Status) -> None:
+        if status.why == facts.DOUBTFUL:
+            self._warn(f"job {status.job!r} is doubtful: {status.why}", self._on_handler_error)
         if status.is_last or (job := self._jobs.get(status.job)) is None:
             return  # The answer follows the last one.
         ticket = job._ticket

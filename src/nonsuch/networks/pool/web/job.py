@@ -118,7 +118,7 @@ class WatchedJob:
         options = row.owner, int(row.count), int(row.priority), row.paused
         question = facts.JobContinued(row.job, *search, *options)
         if self.finished:
-            yield facts.AnswerStored(question, self.finished)
+            yield facts.AnswerStored(question, self.finished, row.doubtful)
         elif not self.over:
             yield question
             yield facts.ProofsCounted(row.job, int(row.found or 0), row.expected)

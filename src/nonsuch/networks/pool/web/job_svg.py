@@ -53,6 +53,8 @@ def _caption_lines(job: Job) -> tuple[str, str]:
     summary = f"Job {job.job}, {job.message[:MESSAGE_CHARACTERS]!r}: {state}"
     if job.state == "done" and job.wanted and job.nonce is None:
         summary += ", but no nonce meets its target"
+    if job.doubtful:
+        summary += " (doubtful)"
     if job.best_nonce is None:
         return summary, ""
     lowest = "Lowest hash" if job.state == "done" else "Lowest hash so far"

@@ -30,7 +30,8 @@ class Job(msgspec.Struct):
 
     `verified` says only that the reports of the answer agree, as far as they can be compared: the
     hash is that of the message and the nonce, and the client got the same nonce. It is also true
-    if a miner has hidden a better nonce, so the page does not show it.
+    if a miner has hidden a better nonce, so the page does not show it. The answer is `doubtful` if
+    the pool has caught one of its miners later.
     """
 
     job: str
@@ -65,6 +66,7 @@ class Job(msgspec.Struct):
     mapped: Whole = 0
     waiting: bool = False
     renewed: bool = False
+    doubtful: bool = False
 
 
 class JobTotals(msgspec.Struct):

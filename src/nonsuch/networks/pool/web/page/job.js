@@ -15,6 +15,8 @@ import { isOpen, mappedOf, nonceOf, progressOf, proofsOf } from "./words.js";
 const LONG_DIGITS = /(0*\w{8})\w{8,}(\w{4})/g; // a whole hash would leave no room for the message
 /** @type {Record<string, string>} the states of the pool in which no job goes on, as in picture.py */
 const OUTAGES = { frozen: "frozen", dead: "not running", cut: "cut off" };
+const DOUBTFUL =
+  "The answer is doubtful: one of its miners was caught cheating later, so it may miss a better or earlier nonce. To be sure, submit the job again.";
 
 /** @param {import("nonsuch/views.js").Page} page */
 export function jobPicture(page) {
@@ -42,7 +44,7 @@ export function jobPicture(page) {
     sayCut(idea, job ? ideaOf(job) : "A pool cuts a range of nonces into shards, and its miners search them.");
     say(advice, adviceOf(store, job));
     digits.show(job?.hash ?? job?.best_hash ?? "–");
-    put(result.root, { class: job?.hash ? "result done" : "result" });
+    put(result.root, { class: job?.hash && !job.doubtful ? "result done" : "result" });
     sayCut(result.words, resultOf(store, job));
     say(progress.value, job ? progressOf(job).value : "–");
     sayCut(progress.words, job ? progressWords(job) : "searched");
@@ -79,6 +81,7 @@ function adviceOf(store, job) {
   if (!job) return `No job yet. The command \`${program} submit\` gives the pool one.`;
   if (job.paused) return "The job is paused, and keeps its progress.";
   if (job.cancelled) return "The job was cancelled.";
+  if (job.doubtful) return DOUBTFUL;
   if (!isOpen(job)) return "";
   const outage = OUTAGES[[...store.table("nodes").values()].find((node) => node.role === "pool")?.state];
   if (outage) return `The job is queued, because the pool is ${outage}.`;

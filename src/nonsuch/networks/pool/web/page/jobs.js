@@ -51,10 +51,11 @@ export function jobTable({ store, act, ask }, choose) {
   function update(line, job) {
     const [message, owner, state, searched, answer, buttons] = line.children;
     const [progress, name] = [progressOf(job), nameOf(job)];
+    const word = job.doubtful ? "doubtful" : stateOf(job);
     say(message.children[0], isolated(job.message || job.job));
     put(message.children[0], { "aria-label": `Show the job ${name}`, title: `Job ${job.job}` });
     sayCut(owner, isolated(job.owner || "–"));
-    say(state, `${stateOf(job)}${job.priority && isOpen(job) ? `, priority ${job.priority}` : ""}`);
+    say(state, `${word}${job.priority && isOpen(job) ? `, priority ${job.priority}` : ""}`);
     say(searched, `${progress.value}${UNITS[progress.of]}`);
     say(answer, proofsOf(job) || (job.nonce == null ? "–" : nonceOf(job)));
     const hidden = !(isOpen(job) && !job.renewed && mayAct(store.about)); // a node's job lasts a second
@@ -62,7 +63,7 @@ export function jobTable({ store, act, ask }, choose) {
       say(buttons.children[index], verb);
       put(buttons.children[index], { hidden, "aria-label": `${verb} the job ${name}` });
     });
-    put(line, { class: stateOf(job), "aria-current": job.job === current ? "true" : null });
+    put(line, { class: word, "aria-current": job.job === current ? "true" : null });
   }
 
   const draw = paced(ask, READABLE_SECONDS, (changes) => {

@@ -78,7 +78,7 @@ function showBefore(box, job) {
   box.hidden = !job;
   if (!job) return;
   box.replaceChildren(
-    html("b", {}, "Previous answer"),
+    html("b", {}, job.doubtful ? "Previous answer (doubtful)" : "Previous answer"),
     html("span", {}, `“${job.message.slice(0, MESSAGE_CHARACTERS)}”`),
     html("b", {}, `nonce ${nonceOf(job)}`),
     job.prefers_low ? hash(job.hash) : html("span", { class: "hash" }, html("code", {}, job.hash)),
