@@ -29,7 +29,7 @@ def test_the_mark_is_on_each_page_that_shows_the_answer(chromium, network, start
         ):
             if not is_restart:
                 spoil_answer(network, pool)
-                expect(page.get_by_role("log")).to_contain_text("Their answers are doubtful")
+                expect(page.get_by_text("Their answers are doubtful").last).to_be_visible()
                 expect(page.locator(".before")).to_contain_text("Previous answer (doubtful)")
             expect_mark(page)
     with up(chromium, network.folder, "--data", str(network.folder)) as (command, page):
