@@ -13,7 +13,10 @@ from tests.processes import ready
 
 MODEL = Path(__file__).parent / "model"
 
-LIMITING_VARIABLES = (SLURM_VARIABLE, "SLURM_CPUS_ON_NODE", "PYTHON_CPU_COUNT")
+LIMITING_VARIABLES = (
+    *(SLURM_VARIABLE, "SLURM_CPUS_ON_NODE", "PYTHON_CPU_COUNT", "NSLOTS", "PE_HOSTFILE"),
+    *("NCPUS", "PBS_JOBID", "PBS_NUM_PPN", "LSB_DJOB_NUMPROC", "LSB_MCPU_HOSTS"),
+)
 
 NO_QUOTA = pytest.mark.skipif(
     processor_quota() < 2048, reason="the model cannot lift this container's limit on processors"

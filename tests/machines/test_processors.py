@@ -1,7 +1,11 @@
-"""Each default that follows the number of processors fits its limit. Slurm may lower them."""
+"""Each default that follows the number of processors fits its limit. A job may lower them."""
 
 import os
 import re
+import shlex
+import socket
+import subprocess
+import sys
 
 import pytest
 
@@ -64,10 +68,16 @@ def test_slurm_cannot_add_processors_or_take_all(monkeypatch: pytest.MonkeyPatch
 @pytest.mark.parametrize(
     ("variables", "count"),
     [
-        ("PYTHON_CPU_COUNT=3", 3),
-        ("PYTHON_CPU_COUNT=default", 64),
-        ("PYTHON_CPU_COUNT=100", 64),
-        ("PYTHON_CPU_COUNT=8 SLURM_CPUS_ON_NODE=1", 1),
+        ("NSLOTS=3", 3),
+        ("NSLOTS=12 PE_HOSTFILE=hosts", 5),
+        ("NSLOTS=12 PE_HOSTFILE=missing", 12),
+        ("PBS_JOBID=7.head NCPUS=3", 3),
+        ("NCPUS=3", 64),
+        ("PBS_JOBID=7.head PBS_NUM_PPN=4 PBS_NP=8", 4),
+        ("LSB_DJOB_NUMPROC=3", 3),
+        ("LSB_DJOB_NUMPROC=12 LSB_MCPU_HOSTS='node1 8 node2 4 '", 4),
+        ("LSB_DJOB_NUMPROC=12 LSB_MCPU_HOSTS='alias1 7 alias2 5'", 7),
+        ("LSB_DJOB_NUMPROC=many LSB_MCPU_HOSTS=node2", 64),
         ("SLURM_CPUS_ON_NODE=8 SLURM_CPUS_PER_TASK=2", 2),
         ("SLURM_CPUS_ON_NODE=8 SLURM_TASKS_PER_NODE=8", 8),  # A batch script.
         ("SLURM_CPUS_ON_NODE=8 SLURM_STEP_TASKS_PER_NODE=16", 1),
@@ -75,13 +85,34 @@ def test_slurm_cannot_add_processors_or_take_all(monkeypatch: pytest.MonkeyPatch
         ("SLURM_CPUS_ON_NODE=8 SLURM_STEP_TASKS_PER_NODE=4(x3),2 SLURM_NODEID=3", 4),
     ],
 )
-def test_variables_limit_the_processors(monkeypatch, variables, count) -> None:
+def test_variables_limit_the_processors(monkeypatch, tmp_path, variables, count) -> None:
+    hosts = "node1 7 all.q@node1 UNDEFINED", "node2.lan 3 all.q@node2 0,1", "node2 2 b.q@node2 0,2"
+    (tmp_path / "hosts").write_text("\n".join(hosts))
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(socket, "gethostname", lambda: "node2.example.org")
+    monkeypatch.setattr(os, "process_cpu_count", lambda: 64)
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: range(64), raising=False)
     for name in (*LIMITING_VARIABLES, "SLURM_STEP_TASKS_PER_NODE", "SLURM_NODEID"):
         monkeypatch.delenv(name, raising=False)
-    for variable in variables.split():
+    for variable in shlex.split(variables):
         monkeypatch.setenv(*variable.split("="))
     assert processor_count() == count
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize(
+    ("options", "variable", "count"),
+    [(("-X", "cpu_count=3"), "default", 3), ((), "3", 3), ((), "default", 64), ((), "100", 64)],
+)
+def test_pythons_own_count_limits_the_processors(monkeypatch, options, variable, count) -> None:
+    for name in LIMITING_VARIABLES:
+        monkeypatch.delenv(name, raising=False)
+    monkeypatch.setenv("PYTHON_CPU_COUNT", variable)
+    code = (
+        "import os; os.sched_getaffinity = lambda _: range(64)\n"
+        "from nonsuch.support.system.resource_limits import processor_count as n; print(n())"
+    )
+    assert int(subprocess.check_output([sys.executable, *options, "-c", code])) == count
 
 
 def test_one_file_counts_processors_and_one_function_makes_defaults_of_them() -> None:

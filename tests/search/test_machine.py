@@ -63,6 +63,16 @@ def machine(root: Path, files: dict[str, str]) -> Path:
             },
         ),
         (
+            1.0,  # of a service inside such a container
+            {
+                "proc/self/cgroup": "3:cpu,cpuacct:/docker/1f/system.slice/nonsuch.service",
+                "sys/fs/cgroup/cpu,cpuacct/cpu.cfs_quota_us": "400000",
+                "sys/fs/cgroup/cpu,cpuacct/cpu.cfs_period_us": "100000",
+                "sys/fs/cgroup/cpu,cpuacct/system.slice/nonsuch.service/cpu.cfs_quota_us": "5000",
+                "sys/fs/cgroup/cpu,cpuacct/system.slice/nonsuch.service/cpu.cfs_period_us": "5000",
+            },
+        ),
+        (
             math.inf,
             {
                 "proc/self/cgroup": "1:cpu:/",

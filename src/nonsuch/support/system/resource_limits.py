@@ -13,6 +13,7 @@ import math
 import os
 import re
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from ctypes.wintypes import BOOL, HANDLE, LPVOID
 from pathlib import Path
@@ -49,13 +50,34 @@ def thread_limits() -> dict[str, int]:
 
 def processor_count() -> int:
     """How many processors this process may use at the same time."""
-    if sys.platform == "linux":
-        count = len(os.sched_getaffinity(0))
-    else:
-        count = _windows_affinity() or installed_processors()
-    # In Python's variable, the value "default" sets no limit.
-    limits = _number_in("PYTHON_CPU_COUNT"), _slurm_processors()
-    return min(limit for limit in (count, *limits) if limit)
+    # PYTHON_CPU_COUNT and `-X cpu_count` replace Python's count, also by one above the affinity.
+    affinity = len(os.sched_getaffinity(0)) if sys.platform == "linux" else _windows_affinity()
+    limits = os.process_cpu_count() or 1, affinity, *_job_processors()
+    return min(limit for limit in limits if limit)
+
+
+def _job_processors() -> Iterator[int]:
+    """What each scheduler has given to this job on this node; 0 if it has not said so."""
+    yield _slurm_processors()
+    yield _number_in("PBS_NUM_PPN")  # Torque.
+    yield _number_in("NCPUS") if "PBS_JOBID" in os.environ else 0  # Others use this name too.
+    # Grid Engine and LSF count the slots of all nodes, and list the nodes elsewhere.
+    yield _number_in("NSLOTS")
+    yield _number_in("LSB_DJOB_NUMPROC")
+    if path := os.environ.get("PE_HOSTFILE"):
+        yield _slots_here(_read_or_empty(Path(path)))
+    if hosts := os.environ.get("LSB_MCPU_HOSTS"):
+        yield _slots_here(hosts)
+
+
+def _slots_here(hosts: str) -> int:
+    """`hosts` has names, each before its slots. A job's script runs on the first one."""
+    import socket  # It is slow to import, and few programs run in such a job.
+
+    slots = Counter[str]()
+    for host, count in re.findall(rf"(\S+)[ \t]+({_NUMBER})(?!\S)", hosts):
+        slots[host.partition(".")[0]] += int(count)
+    return slots[socket.gethostname().partition(".")[0]] or next(iter(slots.values()), 0)
 
 
 def _slurm_processors() -> int:
@@ -143,14 +165,17 @@ def memory_limit(root: Path = Path("/")) -> int:
 def _control_groups(kind: str, root: Path) -> Iterator[Path]:
     """The folders of the groups that limit this process, from the innermost to the outermost.
 
-    In a container of version 1 the first ones may not exist: their names are those outside.
+    In a container of version 1, a group's name is that outside, but the folders begin with the
+    container's own group. So the folder is the longest end of the name that exists.
     """
     for line in _read_or_empty(root / "proc/self/cgroup").splitlines():
         _number, kinds, name = line.split(":", 2)
         if kinds and kind not in kinds.split(","):
             continue
-        top = root / "sys/fs/cgroup" / (kind if kinds else "")
-        group = top / name.lstrip("/")
+        mounts, parts = root / "sys/fs/cgroup", name.split("/")
+        top = mounts / (kinds if os.path.isdir(mounts / kinds) else kind)  # noqa: PTH112  # never raises
+        ends = (top.joinpath(*parts[index:]) for index in range(len(parts)))
+        group = next(filter(os.path.isdir, ends), top)
         yield from (folder for folder in (group, *group.parents) if folder.is_relative_to(top))
 
 
