@@ -77,7 +77,7 @@ def main() -> None:
     if {"functions", "commands"} & {*options.parts}:
         gpu = gpus_of(options.device).load(None)[0]
         if options.write and gpu.card.is_software:
-            raise SystemExit(f"{gpu.name} is software: --write needs a real GPU")
+            raise SystemExit(f"{gpu.card.name} is software: --write needs a real GPU")
         lines += pages.printed(gpu_lines(gpu, options))
     if "cores" in options.parts:
         lines += pages.printed(pages.table(("Processors", "Threads", "Miners"), core_rows(options)))
@@ -108,8 +108,8 @@ def parse() -> argparse.Namespace:
 
 def gpu_lines(gpu: Gpu, options: argparse.Namespace) -> Iterator[str]:
     """The card, and its tables."""
-    hashcat = Hashcat(options.hashcat, gpu.name)
-    yield from (f"{gpu.name}, {gpu.card.driver_name}; {hashcat.described}.", "")
+    hashcat = Hashcat(options.hashcat, gpu.card.name)
+    yield from (f"{gpu.card.name}, {gpu.card.driver_name}; {hashcat.described}.", "")
     if "functions" in options.parts:
         columns = "Hash", "Exact", "Variant", "Kernel", "Search", "hashcat", "Ratio", "Bound"
         rows = (function_row(gpu, name, hashcat, options) for name in options.only or TRACED)

@@ -142,8 +142,8 @@ def solve(
 
     **What searches.** `threads` defaults to the processors that this process may use. `engine` is a
     name as for `--engine`, or your own executor or Dask client, which stays open. `device` chooses
-    a GPU. With `pool="HOST:PORT"` a pool searches, with `token` and `tls` as for `submit`.
-    `insecure=True` allows a Dask cluster on another machine without encryption.
+    GPUs as `--device` does. With `pool="HOST:PORT"` a pool searches, with `token` and `tls` as for
+    `submit`. `insecure=True` allows a Dask cluster on another machine without encryption.
 
     **A long search.** `progress=True` shows a bar, and a function is called some ten times a
     second. `halt.set()`, from any thread, raises `SearchStopped`; after `timeout` seconds the call

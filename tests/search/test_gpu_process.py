@@ -86,6 +86,7 @@ Fault = Callable[[str, int], Path]
 def fault(driver: dict[str, str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Fault:
     """Have a function of the driver fail in new processes, once the returned file exists."""
     begins = tmp_path / "begins"
+    monkeypatch.setattr(gpus, "_opened", {})
     for name, value in {**driver, "FAULT_BEGINS": str(begins)}.items():
         monkeypatch.setenv(name, value)
 
@@ -111,7 +112,7 @@ def test_a_search_goes_on_when_its_gpu_is_lost(
     assert outcome.proof == search(PUZZLE, NONCES, Lowest(), threads=1).proof
     assert list(outcome.covered) == [NONCES]
     (line,) = [each.getMessage() for each in caplog.records if "GPU" in each.getMessage()]
-    assert line.startswith("continuing without the GPU llvmpipe")
+    assert line.startswith("continuing without the GPU 1 (llvmpipe")
     assert "\n" not in line
     assert ("no answer" if result == HANG else "device is lost") in line
 
@@ -124,7 +125,11 @@ def test_a_search_goes_on_when_its_gpu_is_lost(
             CRASH,
             "WebGPU finds no GPU: its driver has ended with SIGABRT",
         ),
-        ("vkCreateDevice", INITIALIZATION_FAILED, "cannot use the GPU llvmpipe.*: Request device"),
+        (
+            "vkCreateDevice",
+            INITIALIZATION_FAILED,
+            r"cannot use the GPU 1 \(llvmpipe.*: Request device",
+        ),
     ],
 )
 def test_a_gpu_that_cannot_be_opened_is_told(

@@ -41,9 +41,9 @@ from nonsuch.search.gpu import process as gpuprocess
 from nonsuch.search.gpu.buffers import JobSize
 from nonsuch.search.gpu.cards import Cards
 from nonsuch.search.gpu.driver import Card
-from nonsuch.search.gpu.process import DriverFailed
+from nonsuch.search.gpu.process import DriverFailed, GpuProcess
 from nonsuch.search.gpu.webgpu import WebGpu
-from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, unasked_gpus
+from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, open_gpu, unasked_gpus
 from nonsuch.search.searcher import Searcher, search
 from nonsuch.search.trace.fields import Field
 from nonsuch.support.basics import once_log
@@ -129,7 +129,7 @@ def test_a_gpu_finds_what_hashlib_finds(
 @pytest.mark.usefixtures("card")
 @pytest.mark.parametrize(
     ("choice", "threads"),
-    [("1", 0), pytest.param("1", 1, marks=pytest.mark.without_llvmlite), ("1,1", 1)],
+    [("1", 0), pytest.param("1", 1, marks=pytest.mark.without_llvmlite)],
 )
 def test_gpus_give_the_answers_of_processors(choice: str, threads: int) -> None:
     gpus = gpus_of(choice)
@@ -176,22 +176,24 @@ def test_processors_search_an_alphabet_whose_rows_are_too_long(gpu: Gpu) -> None
 
 def test_two_gpus_share_a_search(card: Card) -> None:
     halt = Halt()
+    twice = tuple(open_gpu(card, lambda _card: GpuProcess(), number) for number in (1, 2))
+    gpus: Gpus = CodeLoader(lambda _key: twice)
 
     def progress(_now: Progress) -> None:
         if len(searcher.gpus) == 2:
             halt.set()
 
     endless = range(10**8, 10**9)
-    searcher = Searcher(PUZZLE, endless, Lowest(), threads=0, gpus=gpus_of("1,1"), halt=halt)
+    searcher = Searcher(PUZZLE, endless, Lowest(), threads=0, gpus=gpus, halt=halt)
     searcher.load_code()
     assert searcher.run(progress).stopped
-    assert searcher.gpus == (card.name, card.name)
+    assert sorted(searcher.gpus) == [f"1 ({card.name})", f"2 ({card.name})"]
 
 
 def test_a_short_search_waits_for_the_gpu(card: Card, capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["solve", "short", "--upto", "50_000", "--engine", "gpu", "--device", "1"]) == 0
     (work,) = re.findall(r"^work .*", capsys.readouterr().out, re.MULTILINE)
-    assert card.name in work
+    assert f"GPU 1 ({card.name})" in work
     assert "thread" not in work
 
 
@@ -327,7 +329,7 @@ def test_what_a_gpu_leaves_behind_is_searched_elsewhere(
         assert outcome.proof == expected(Lowest()).proof
         assert list(outcome.covered) == [NONCES]
     (line,) = [record.getMessage() for record in caplog.records if "GPU" in record.getMessage()]
-    assert line.startswith(f"continuing without the GPU faulty: {reason}")
+    assert line.startswith(f"continuing without the GPU 1 (faulty): {reason}")
     assert "\n" not in line
 
 
@@ -358,7 +360,7 @@ def test_a_gpu_that_computes_wrong_hashes_never_searches(
     assert searcher.run().proof == expected(Lowest()).proof
     assert searcher.gpus == ()
     (record,) = [each for each in caplog.records if each.levelno == logging.WARNING]
-    assert record.getMessage() == "continuing without the GPU blind: it computes wrong hashes"
+    assert record.getMessage() == "continuing without the GPU 1 (blind): it computes wrong hashes"
 
 
 def test_a_halt_does_not_wait_for_a_frozen_gpu(gpu: Gpu, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -442,10 +444,12 @@ def test_a_program_ends_though_a_gpu_hangs_and_a_fork_does_not_wait_for_one() ->
 def test_a_software_gpu_searches_only_if_it_is_asked_for(card: Card) -> None:
     if not card.is_software:
         pytest.skip("this machine has a real GPU")
-    with pytest.raises(KernelUnavailable, match=r"the only GPU is software \(.+\); --device uses"):
+    with pytest.raises(
+        KernelUnavailable, match=r"the only GPU is software \(.+\); --device 1 uses"
+    ):
         open_engine("gpu")
     with Cards() as listed:
-        assert listed.chosen(card.name[:5].upper()) == [card]
+        assert listed.chosen(card.name[:5].upper()) == {1: card}
     engine = open_engine("gpu", device="1")
     assert (engine.name, engine.slots()) == ("gpu", 1)
     engine.close()
@@ -473,7 +477,7 @@ def listing(*cards: Card) -> Cards:
 
 def test_without_a_choice_all_gpus_search_that_are_no_software() -> None:
     real, software = (Card(name, WebGpu, "", 0, name == "llvmpipe") for name in ("A", "llvmpipe"))
-    assert listing(software, real).chosen("") == [real]
+    assert listing(software, real).chosen("") == {2: real}
     with pytest.raises(KernelUnavailable, match="no GPU can be used"):
         listing().chosen("")
 

@@ -29,6 +29,14 @@ class FastChain(reporting.Fact, frozen=True):
         return {"disk_bytes_per_day": None, "memory_bytes_per_day": None, "advice": advice}
 
 
+class GpuOpened(reporting.Fact, frozen=True):
+    """The node searches with this GPU. Its `number` is that of `nonsuch info` and `--device`."""
+
+    number: int
+    name: str
+    driver: str
+
+
 class JournalChosen(reporting.Fact, frozen=True):
     """The usual journal has a chain with other rules, so the node uses this `journal`."""
 

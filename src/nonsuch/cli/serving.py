@@ -22,7 +22,14 @@ from time import monotonic
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from nonsuch.cli.access import parse_address
-from nonsuch.cli.facts import ConnectionsLimited, JournalChosen, Listening, MetricsServed, Stopped
+from nonsuch.cli.facts import (
+    ConnectionsLimited,
+    GpuOpened,
+    JournalChosen,
+    Listening,
+    MetricsServed,
+    Stopped,
+)
 from nonsuch.cli.join_instructions import print_invitation
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.node_options import SearchOptions, WatchOptions
@@ -61,6 +68,9 @@ METRICS_PORT = 9400
 """The port in the documentation; `--metrics HOST` uses it too."""
 
 SHOW_SECONDS = 0.5
+
+GPUS_SECONDS = 0.5
+"""How often a node looks whether GPUs have joined its searches."""
 
 OTHER_FILES = 64
 """Open files that are not connections of peers: the journal, the log, the ports, readers of the
@@ -190,6 +200,8 @@ class Service:
         """
         self._invites = True
         with self._open_engine() as engine:
+            if engine is not None:
+                self._jobs.insert(0, lambda _node: _log_gpus(engine, self._log))
             run(lambda: self._make_node(engine=engine), self._run_background_jobs, crowd=crowd)
             self._log(Stopped())
         if (why := getattr(self._core, "failure", None)) is not None:
@@ -216,6 +228,18 @@ class Service:
         if self._invites:
             print_invitation(node.addresses)
         await _run_concurrently(asyncio.Event().wait(), *(job(node) for job in self._jobs))
+
+
+async def _log_gpus(engine: Engine, log: Logger) -> None:
+    """GPUs that were not asked for are opened only for a long search."""
+    from nonsuch.search.engines.local import ThreadEngine  # A pool starts sooner without it.
+
+    if not isinstance(engine, ThreadEngine) or engine.gpus is None:
+        return
+    while (opened := engine.gpus.get(None)) is None:  # noqa: ASYNC110  # a thread opens them
+        await asyncio.sleep(GPUS_SECONDS)
+    for gpu in opened:
+        log(GpuOpened(gpu.number, gpu.card.name, gpu.card.driver_name))
 
 
 async def _run_concurrently(*works: Awaitable[object]) -> None:

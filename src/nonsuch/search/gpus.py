@@ -25,12 +25,13 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from functools import cache, partial
+from typing import TYPE_CHECKING
 
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.code_loader import CodeLoader, after_prefix
 from nonsuch.search.cpu.generic_kernel import GeneralCode
 from nonsuch.search.gpu import buffers
-from nonsuch.search.gpu.driver import Card
+from nonsuch.search.gpu.driver import Card, card_label
 from nonsuch.search.gpu.job_format import FOUND_MAX, workgroups
 from nonsuch.search.gpu.process import (
     STREAMS,
@@ -54,6 +55,9 @@ from nonsuch.support.basics.once_log import log_once
 from nonsuch.support.system.forks import after_fork
 from nonsuch.support.text import streams
 from nonsuch.work.puzzle import Puzzle
+
+if TYPE_CHECKING:
+    from nonsuch.search.gpu.cards import Cards
 
 SUFFIX_BYTES_MAX = 500
 """A GPU's code has no loop over blocks, so each block makes it slower to compile."""
@@ -83,8 +87,8 @@ class Gpu(ScannerKind):
 
     first_stripe_nonces = buffers.FIRST_NONCES
 
-    def __init__(self, card: Card, device: ProcessGpu) -> None:
-        self.card, self.name = card, card.name
+    def __init__(self, card: Card, device: ProcessGpu, number: int = 1) -> None:
+        self.card, self.number, self.name = card, number, card_label(number, card)
         self.failure = ""
         """Why it is left out; empty if it is not."""
         self._programs: CodeLoader[tuple[Layout, str], Program] = CodeLoader(
@@ -285,6 +289,9 @@ def unasked_gpus() -> Gpus:
     return CodeLoader(lambda _key: _open_unasked(), OPEN_WORTH_NONCES, is_daemon=True)
 
 
+_opened: dict[Card, Gpu] = {}
+"""Different choices share a card, while it works."""
+
 # A fork opens the GPUs again, with processes of its own.
 after_fork(gpus_of.cache_clear)
 after_fork(unasked_gpus.cache_clear)
@@ -312,8 +319,8 @@ def _advise_idle_card() -> None:
 
     with Cards() as listed:
         numbered = enumerate(listed.cards, 1)
-    if usable := {str(n): card.name for n, card in numbered if card.driver.serves(card, SHA256)}:
-        numbers, (name, *_) = ",".join(usable), usable.values()
+    if usable := {n: card for n, card in numbered if card.driver.serves(card, SHA256)}:
+        numbers, name = ",".join(map(str, usable)), card_label(*next(iter(usable.items())))
         advice = f'add --device {numbers}, or in Python call solve(..., device="{numbers}")'
         _log.warning("the GPU %s is not used; to search with it too, %s", name, advice)
 
@@ -321,39 +328,49 @@ def _advise_idle_card() -> None:
 def _open_gpus(choice: str) -> tuple[Gpu, ...]:
     """Open these GPUs. Raises `LocalError` if none of them can be used."""
     from nonsuch.search.gpu.cards import Cards
-    from nonsuch.search.gpu.cuda import Cuda
 
     opened: list[Gpu] = []
     reasons: list[str] = []
     with Cards() as listed:
-        for card in listed.chosen(choice):
-            if card.is_nvidia and card.driver is not Cuda:
-                _warn_of_slower_driver(card, ". ".join(listed.problems))
+        if listed.unmatched and all(card.is_software for card in listed.cards) and not choice:
+            raise GpuFailed(". ".join(listed.unmatched))
+        for number, card in listed.chosen(choice).items():
             try:
-                opened.append(open_gpu(card, listed.take_process))
+                opened.append(_ensure_open(number, card, listed))
             except (DriverFailed, LocalError) as error:  # Also if the system starts no threads.
-                reasons.append(f"{card.name}: {error}")
+                reasons.append(f"{card_label(number, card)}: {error}")
     if not opened:
         raise GpuFailed(f"cannot use the GPU {reasons[0]}")
     for reason in reasons:
         _log.warning("continuing without the GPU %s", reason)
+    for problem in listed.unmatched:
+        log_once(_log.warning, problem)
     return tuple(opened)
 
 
-def open_gpu(card: Card, process_for: Callable[[Card], GpuProcess]) -> Gpu:
+def _ensure_open(number: int, card: Card, listed: Cards) -> Gpu:
+    from nonsuch.search.gpu.cuda import Cuda
+
+    if card not in _opened or _opened[card].failure:
+        if card.maker == "NVIDIA" and card.driver is not Cuda:
+            _warn_of_slower_driver(number, card, ". ".join(listed.problems))
+        _opened[card] = open_gpu(card, listed.take_process, number)
+    return _opened[card]
+
+
+def open_gpu(card: Card, process_for: Callable[[Card], GpuProcess], number: int = 1) -> Gpu:
     """Open a card, or else its fallback. Raises `DriverFailed` or `LocalError`."""
     device = ProcessGpu(process_for(card), card)
     try:
-        return Gpu(card, device)
+        return Gpu(card, device, number)
     except BaseException as error:
         device.end()
         if card.fallback is None or type(error) is not DriverFailed:
             raise
-        _warn_of_slower_driver(card.fallback, f"{card.driver.title}: {error}")
-    return open_gpu(card.fallback, process_for)
+        _warn_of_slower_driver(number, card.fallback, f"{card.driver.title}: {error}")
+    return open_gpu(card.fallback, process_for, number)
 
 
-def _warn_of_slower_driver(card: Card, reason: str) -> None:
-    _log.warning(
-        "using the GPU %s with %s, which is slower. %s", card.name, card.driver_name, reason
-    )
+def _warn_of_slower_driver(number: int, card: Card, reason: str) -> None:
+    name = card_label(number, card)
+    _log.warning("using the GPU %s with %s, which is slower. %s", name, card.driver_name, reason)

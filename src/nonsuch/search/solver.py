@@ -161,7 +161,7 @@ class Solver:
         searcher = Searcher(*arguments, threads=threads, halt=self.halt, gpus=gpus)
         outcome = searcher.run(report)
         self.slots = max(self.slots, searcher.threads)
-        self.gpu_names = max(self.gpu_names, searcher.gpus, key=len)
+        self.gpu_names = tuple(sorted({*self.gpu_names, *searcher.gpus}))
         return outcome
 
     def _may_use_tiny_search(self) -> bool:

@@ -75,6 +75,7 @@ def model(_library_folder, _patient_gpus, tmp_path, monkeypatch):
     monkeypatch.setitem(sys.modules, "wgpu", None)
     monkeypatch.setattr(variants, "_timed", {})
     monkeypatch.setattr(variants, "_cached", {})
+    monkeypatch.setattr(gpus, "_opened", {})
     ends = []
     monkeypatch.setattr(gpus, "atexit", SimpleNamespace(register=ends.append))
     gpus.gpus_of.cache_clear()

@@ -62,7 +62,11 @@ def wait_until(condition):
 def test_solve_gives_the_answer_of_hashlib_and_no_thread_spins(model):
     loaded()
     answer = json.loads(run_here(*SOLVE, *RANGE, "--engine", "gpu").output)
-    assert (answer["nonce"], answer["gpus"], answer["threads"]) == (lowest(), ["NVIDIA H200"], 0)
+    assert (answer["nonce"], answer["gpus"], answer["threads"]) == (
+        lowest(),
+        ["1 (NVIDIA H200)"],
+        0,
+    )
     assert model.events()["launch"] > 2
     assert model.events()["spin"] == 0
 
@@ -82,7 +86,7 @@ def test_a_command_compiles_its_code_while_it_searches(model, options):
         wait_until(lambda: model.events()["launch"] > model.events()["load"])  # Not a check.
         solve.signal(signal.SIGINT)
         assert solve.wait() == 130
-        assert json.loads(solve.output)["gpus"] == ["NVIDIA H200"]
+        assert json.loads(solve.output)["gpus"] == ["1 (NVIDIA H200)"]
 
 
 @pytest.mark.parametrize("goal", [("--upto", "50_000"), ("--zeros", "4"), RANGE])
@@ -105,7 +109,7 @@ def test_the_log_says_that_the_nonces_are_too_few_for_a_card(model, goal):
 
 def test_a_timeout_does_not_wait_for_the_code_of_a_card(model):
     begins = model.fault("cuModuleLoadData", "hang")
-    gpus_of("").load(None)
+    gpus_of().load(None)
     begins.touch()
     began = time.monotonic()
     run_here(*SOLVE, *RANGE, "--engine", "gpu", "--timeout", "0.3")
@@ -158,7 +162,7 @@ def test_solve_goes_on_without_a_card_that_fails(model, monkeypatch, function, r
     assert answer["nonce"] == lowest()
     assert answer["threads"] > 0
     (line,) = done.errors.splitlines()
-    assert "continuing without the GPU NVIDIA H200: " in line
+    assert "continuing without the GPU 1 (NVIDIA H200): " in line
     assert reason in line
 
 
@@ -202,6 +206,7 @@ def test_a_miner_searches_on_its_card_and_goes_on_without_it(
     assert answer_of(job_of(network, first)).nonce == lowest(first)
     assert model.events()["launch"] > 10
     assert "without the GPU" not in miner.log
+    assert miner.has_seen("gpu opened")
     begins.touch()
     assert answer_of(job_of(network, second)).nonce == lowest(second)
     wait_until(lambda: reason in miner.log)
@@ -225,7 +230,7 @@ def test_a_card_that_is_wrong_from_its_start_never_searches(model, caplog):
         ({"MODEL_VERSION": "10020"}, "driver is too old (CUDA 10.2); install 450 or newer"),
         ({"MODEL_CARDS": ""}, "no CUDA-capable device is detected"),
         ({"CUDA_VISIBLE_DEVICES": ""}, "the variable CUDA_VISIBLE_DEVICES"),
-        ({"MODEL_CARDS": "Tesla K80:3"}, "Tesla K80: CUDA needs a compute capability of 5.0"),
+        ({"MODEL_CARDS": "Tesla K80:3"}, "1 (Tesla K80): CUDA needs a compute capability of 5.0"),
         ({"MODEL_FAULT": "cuInit 803"}, "does not fit its kernel module"),
         ({"MODEL_FAULT": "cuModuleLoadData 221"}, "libnvidia-ptxjitcompiler"),
         ({"MODEL_FAULT": "cuDevicePrimaryCtxRetain 46"}, "exclusive mode"),
@@ -249,8 +254,8 @@ def test_the_message_names_a_missing_driver_and_the_extra(model, tmp_path):
 
 def test_one_card_that_cannot_be_opened_leaves_the_others(model, caplog):
     model.set("MODEL_CARDS", "Tesla K80:3,NVIDIA H200:9")
-    assert [gpu.name for gpu in gpus_of().load(None)] == ["NVIDIA H200"]
-    assert "continuing without the GPU Tesla K80: CUDA needs" in caplog.text
+    assert [gpu.name for gpu in gpus_of().load(None)] == ["2 (NVIDIA H200)"]
+    assert "continuing without the GPU 1 (Tesla K80): CUDA needs" in caplog.text
 
 
 def test_info_lists_the_cards_and_the_driver_that_lists_none(model, tmp_path):
@@ -274,30 +279,27 @@ def test_info_shows_no_rate_of_the_processors_for_a_card_that_fails(model, tmp_p
     assert "launch failure" in gpu["failure"]
 
 
-A, B = (Card("NVIDIA A", Cuda, "CUDA", number, is_nvidia=True) for number in range(2))
-VULKAN_A, VULKAN_B = (Card("NVIDIA A", WebGpu, "Vulkan", n, is_nvidia=True) for n in range(2))
+A, B = (Card("NVIDIA A", Cuda, "CUDA", number, maker="NVIDIA") for number in range(2))
+VULKAN_A, VULKAN_B = (Card("NVIDIA A", WebGpu, "Vulkan", n, maker="NVIDIA") for n in range(2))
 RADEON = Card("Radeon", WebGpu, "Vulkan", 2)
 
 
-def test_a_card_of_both_drivers_is_listed_once(monkeypatch):
-    monkeypatch.delenv("CUDA_VISIBLE_DEVICES", raising=False)
+def test_a_card_of_both_drivers_is_listed_once():
     vulkan = [RADEON, VULKAN_A, VULKAN_B]
     expected = [A._replace(fallback=VULKAN_A), B._replace(fallback=VULKAN_B), RADEON]
-    assert each_once({Cuda: [A, B], WebGpu: vulkan}) == expected
-    assert each_once({Cuda: [], WebGpu: vulkan}) == vulkan
+    assert each_once([A, B], vulkan) == expected
+    assert each_once([], vulkan) == vulkan
 
 
-def test_a_card_does_not_fall_back_to_one_with_a_longer_name(monkeypatch):
-    monkeypatch.delenv("CUDA_VISIBLE_DEVICES", raising=False)
+def test_a_card_does_not_fall_back_to_one_with_a_longer_name():
     vulkan = [VULKAN_B._replace(name="NVIDIA A Ti"), VULKAN_A]
-    assert each_once({Cuda: [A], WebGpu: vulkan}) == [A._replace(fallback=VULKAN_A)]
+    assert each_once([A], vulkan) == [A._replace(fallback=VULKAN_A)]
 
 
-def test_a_card_that_is_hidden_from_cuda_does_not_come_back_through_vulkan(monkeypatch):
-    monkeypatch.setenv("CUDA_VISIBLE_DEVICES", "1")
-    vulkan = [RADEON, VULKAN_A, VULKAN_B]
-    assert each_once({Cuda: [A], WebGpu: vulkan}) == [A, RADEON]
-    assert each_once({Cuda: [], WebGpu: vulkan}) == [RADEON]
+def test_different_choices_share_an_open_card(model):
+    model.set("MODEL_CARDS", "NVIDIA H200:9,NVIDIA H200:9")
+    (second,) = gpus_of("2").load(None)
+    assert gpus_of("all").load(None)[1] is second
 
 
 @pytest.fixture
@@ -335,22 +337,22 @@ def test_with_the_extra_the_log_says_once_why_a_card_does_not_join(model, caplog
     for _ in range(2):
         with pytest.raises(KernelUnavailable):
             gpus.unasked_gpus().load(None)
-    assert caplog.text.count("cannot use the GPU NVIDIA H200") == 1
+    assert caplog.text.count("cannot use the GPU 1 (NVIDIA H200)") == 1
 
 
 def test_the_log_says_why_only_vulkan_lists_a_card_of_nvidia(
     model, card_of_both, monkeypatch, caplog
 ):
     model.fault("cuInit", 803).touch()
-    card = card_of_both.fallback._replace(is_nvidia=True)
-    monkeypatch.setattr(Cards, "chosen", lambda *_: [card])
+    card = card_of_both.fallback._replace(maker="NVIDIA")
+    monkeypatch.setattr(Cards, "chosen", lambda *_: {1: card})
     monkeypatch.setattr(gpus, "open_gpu", lambda *_: "open")
     assert gpus_of().load(None) == ("open",)
     assert re.search("which is slower. CUDA finds no GPU: .*kernel module", caplog.text)
 
 
 def test_with_the_extra_a_card_joins_unasked(card_of_both):
-    assert [gpu.name for gpu in gpus.unasked_gpus().load(None)] == [card_of_both.name]
+    assert [gpu.card.name for gpu in gpus.unasked_gpus().load(None)] == [card_of_both.name]
 
 
 def test_without_the_extra_no_card_joins_unasked_and_a_pipe_gets_no_advice(model, caplog):
@@ -377,7 +379,7 @@ def test_a_long_search_in_a_terminal_says_once_which_option_uses_the_card(model)
             while piece := terminal.read(2**16):
                 seen += piece
         assert json.load(solve.stdout)["gpus"] == []
-    assert seen.count(b"the GPU NVIDIA H200 is not used") == 1
+    assert seen.count(b"the GPU 2 (NVIDIA H200) is not used") == 1
     assert b"--device 2," in seen
     assert not model.events(1)
 

@@ -33,12 +33,13 @@ SEARCH_ROUNDS = 3
 
 
 class _Gpu(msgspec.Struct):
-    """A GPU. `--device` takes its name, or its number in the list, from 1 on.
+    """A GPU. `--device` takes its name or its number.
 
     Its rates are hashes per second, by kind of hash. A `software` GPU is a program for the
     processor; it searches only if it is asked for, and is not measured.
     """
 
+    number: int
     name: str
     driver: str
     software: bool
@@ -50,7 +51,7 @@ class _Info(msgspec.Struct):
     """The output of `--json`. Rates are hashes per second of one thread, by back end.
 
     `hashes` are the names that --hash takes here. `search` is only measured with --hash.
-    `unused_drivers` says why a driver of GPUs lists none; `no_gpu` has all that, if none lists any.
+    `unused_drivers` says why GPUs are not listed; `no_gpu` has all that, if none is.
     """
 
     nonsuch: str
@@ -127,12 +128,12 @@ def _print_kernels(facts: _Info) -> None:
 def _print_gpus(facts: _Info) -> None:
     if not facts.gpus:
         output.print("gpu        none")
-    for number, gpu in enumerate(facts.gpus, 1):
+    for gpu in facts.gpus:
         states = [f"{kind} {format_rate(rate)}" for kind, rate in gpu.rates.items()]
         states += ["software"] * gpu.software + [*filter(None, [gpu.failure])]
         if gpu.software or (gpu.rates and importlib.util.find_spec("wgpu") is None):
             states.append("searches only on request, as with --device")
-        output.print(f"gpu        {number}: {gpu.name}, {gpu.driver}: {', '.join(states)}")
+        output.print(f"gpu        {gpu.number}: {gpu.name}, {gpu.driver}: {', '.join(states)}")
     for problem in facts.unused_drivers:
         output.print(f"           {problem}")
 
@@ -178,7 +179,7 @@ def _calibrate_kernels(puzzle: Puzzle, search: Comparison | None) -> Calibration
 
 
 def _measure_gpu(number: int, card: Card, cases: list[Case]) -> _Gpu:
-    gpu = _Gpu(card.name, card.driver_name, card.is_software)
+    gpu = _Gpu(number, card.name, card.driver_name, card.is_software)
     if not gpu.software:
         try:
             gpus = gpus_of(str(number))

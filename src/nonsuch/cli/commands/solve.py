@@ -194,7 +194,8 @@ class _SolveRun:
     def _describe_source(self, solver: Solver) -> Source:
         engine, function = self.settings.engine or "threads", self.task.puzzle.function
         threads = [plural(solver.slots, "thread")] if solver.slots else []
-        words = " and ".join([*threads, *solver.gpu_names]) or "no new search"
+        gpus = [f"GPU {name}" for name in solver.gpu_names]
+        words = " and ".join(threads + gpus) or "no new search"
         if solver.workers.engine is not None:
             words = f"{plural(solver.slots, 'slot')} of {engine}"
         has_nonce = solver.series.found or solver.series.best is not None

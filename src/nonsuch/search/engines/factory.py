@@ -107,6 +107,8 @@ def chosen_gpus(engine: str | None, threads: int | None, device: str | None) -> 
         return unasked_gpus() if engine is None and threads is None else None
     elif engine is not None:
         raise LocalError(f"--engine {engine} uses no GPU: leave out --device, or choose {GPU}")
+    if device is not None and not device.strip():
+        raise LocalError("--device is empty: write all, or a number or name from `nonsuch info`")
     gpus = gpus_of(device or "")
     gpus.load(None)
     return gpus

@@ -16,13 +16,11 @@ from nonsuch.errors import KernelUnavailable
 from nonsuch.search.gpu.driver import Card, CardInUse, Driver, Reserve
 from nonsuch.search.gpu.job_format import FOUND_BYTES, GROUP
 from nonsuch.search.gpu.ptx import ENTRY, PREAMBLE, Mix, ptx_source
+from nonsuch.search.gpu.visibility import CUDA_VARIABLE
 from nonsuch.search.trace.graph import WORD_SIZE
 from nonsuch.search.trace.hashes.algorithm import Algorithm
 from nonsuch.search.trace.layouts import Layout
 from nonsuch.support.system import processors
-
-VISIBLE_VARIABLE = "CUDA_VISIBLE_DEVICES"
-"""The driver lists only the cards that this variable names, if it is set."""
 
 MIXES = {
     "plain": Mix(),
@@ -82,7 +80,7 @@ ADVICE = {
     2: "end other programs that use the card",
     34: f"this {processors.CUDA_LIBRARY} is the toolkit's stub: remove it from LD_LIBRARY_PATH",
     46: "another program uses the card in exclusive mode: choose another card with --device",
-    100: f"check nvidia-smi and the variable {VISIBLE_VARIABLE}",
+    100: f"check nvidia-smi and the variable {CUDA_VARIABLE}",
     221: "install the library libnvidia-ptxjitcompiler of NVIDIA's driver",
     223: "unset the variable CUDA_DISABLE_PTX_JIT",
     802: "start the service nvidia-fabricmanager",
@@ -145,7 +143,7 @@ def _describe_card(number: int, version: str) -> Card:
     major = attribute_of(number, ATTRIBUTE_COMPUTE_CAPABILITY_MAJOR)
     has = {_TOO_OLD: major < CAPABILITY_MIN, _FAST_PRODUCTS: major >= FAST_PRODUCTS_CAPABILITY}
     features = frozenset(filter(has.get, has))
-    return Card(name.value.decode(), Cuda, version, number, is_nvidia=True, features=features)
+    return Card(name.value.decode(), Cuda, version, number, maker="NVIDIA", features=features)
 
 
 class Cuda(Driver):

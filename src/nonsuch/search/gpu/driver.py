@@ -35,11 +35,17 @@ class Card(NamedTuple):
     driver_name: str
     number: int
     is_software: bool = False
-    is_nvidia: bool = False
+    maker: str = ""
+    """NVIDIA, AMD or Intel; empty for others."""
     features: frozenset[str] = frozenset()
     """What its driver needs to know for `serves` and `usual_variant`."""
     fallback: Card | None = None
     """The same card with another driver, for the case that this one cannot open it."""
+
+
+def card_label(number: int, card: Card) -> str:
+    """What logs and answers call a card. The `number` is that of `--device`, not the driver's."""
+    return f"{number} ({card.name})"
 
 
 class CardInUse(KernelUnavailable):

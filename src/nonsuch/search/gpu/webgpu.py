@@ -17,9 +17,10 @@ from nonsuch.search.gpu.wgsl import wgsl_source
 from nonsuch.search.trace.graph import WORD_BITS
 from nonsuch.search.trace.hashes.algorithm import Algorithm
 from nonsuch.search.trace.layouts import Layout
+from nonsuch.support.system.gpu_access import missing_gpu_advice
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
     import wgpu
 
@@ -32,8 +33,8 @@ GROUPS_MAX = 65_535
 LONG_WORDS = "shader-int64"
 """The feature of a card that has integers of 64 bits."""
 
-NVIDIA = 0x10DE
-"""Its number as a vendor of PCI devices."""
+MAKERS = {0x10DE: "NVIDIA", 0x1002: "AMD", 0x8086: "Intel"}
+"""By their numbers as vendors of PCI devices."""
 
 
 class WebGpu(Driver):
@@ -56,9 +57,7 @@ class WebGpu(Driver):
         """Those of the best interface that has hardware."""
         if cards := [*_adapter_handles()]:
             return cards
-        raise KernelUnavailable(
-            "if there is one, install its maker's or Mesa's driver for Vulkan, Metal or Direct3D 12"
-        )
+        raise KernelUnavailable(missing_gpu_advice())
 
     @staticmethod
     def serves(card: Card, algorithm: Algorithm) -> bool:
@@ -104,11 +103,21 @@ def _adapter_handles() -> dict[Card, wgpu.GPUAdapter]:
     with contextlib.suppress(RuntimeError):  # The program has used wgpu before: that is fine too.
         set_instance_extras(backends=["Vulkan", "Metal", "DX12"])
     by_backend: dict[str, dict[Card, wgpu.GPUAdapter]] = {name: {} for name in BACKENDS}
-    for handle in wgpu.gpu.enumerate_adapters_sync():
+    for handle in _with_one_driver(wgpu.gpu.enumerate_adapters_sync()):
         if (group := by_backend.get(str(handle.info["backend_type"]))) is not None:
             group[_describe_card(handle, len(group))] = handle
     hardware = (group for group in by_backend.values() if not all(a.is_software for a in group))
     return next(hardware, next(filter(None, by_backend.values()), {}))
+
+
+def _with_one_driver(handles: Sequence[wgpu.GPUAdapter]) -> Iterator[wgpu.GPUAdapter]:
+    """Each driver of an interface lists a card again. The first one keeps all cards of a model."""
+    drivers: dict[object, object] = {}
+    for handle in handles:
+        model = tuple(map(handle.info.get, ("backend_type", "vendor_id", "device_id")))
+        driver = handle.info["vendor"], handle.info["description"]
+        if drivers.setdefault(model, driver) == driver:
+            yield handle
 
 
 def _describe_card(handle: wgpu.GPUAdapter, number: int) -> Card:
@@ -119,7 +128,7 @@ def _describe_card(handle: wgpu.GPUAdapter, number: int) -> Card:
         driver_name=f"{info['backend_type']} {info['description']}".rstrip(),
         number=number,
         is_software=info["adapter_type"] == "CPU",
-        is_nvidia=info["vendor_id"] == NVIDIA,
+        maker=MAKERS.get(int(info["vendor_id"]), ""),
         features=frozenset(handle.features & {LONG_WORDS}),
     )
 
