@@ -13,8 +13,11 @@ VULKAN_LIBRARY = "libvulkan.so.1"
 
 def missing_gpu_advice() -> str:
     """The first thing that is missing, and what to do about it."""
-    if sys.platform != "linux":
-        return "if there is one, install its maker's driver for Vulkan, Metal or Direct3D 12"
+    usual = "if there is one, install its maker's or Mesa's driver for Vulkan, Metal or Direct3D 12"
+    return (_missing_on_linux() if sys.platform == "linux" else None) or usual
+
+
+def _missing_on_linux() -> str | None:
     capabilities = os.environ.get("NVIDIA_DRIVER_CAPABILITIES", "")
     is_container = capabilities or "NVIDIA_VISIBLE_DEVICES" in os.environ
     if is_container and {"graphics", "all"}.isdisjoint(capabilities.split(",")):
@@ -31,4 +34,4 @@ def missing_gpu_advice() -> str:
         ctypes.CDLL(VULKAN_LIBRARY)
     except OSError:
         return f"{VULKAN_LIBRARY} is missing; install Vulkan's loader, on Debian libvulkan1"
-    return "if there is one, install its maker's or Mesa's driver for Vulkan"
+    return None

@@ -51,7 +51,10 @@ def thread_limits() -> dict[str, int]:
 def processor_count() -> int:
     """How many processors this process may use at the same time."""
     # PYTHON_CPU_COUNT and `-X cpu_count` replace Python's count, also by one above the affinity.
-    affinity = len(os.sched_getaffinity(0)) if sys.platform == "linux" else _windows_affinity()
+    if sys.platform == "linux":
+        affinity = len(os.sched_getaffinity(0))
+    else:
+        affinity = _windows_affinity()
     limits = os.process_cpu_count() or 1, affinity, *_job_processors()
     return min(limit for limit in limits if limit)
 
