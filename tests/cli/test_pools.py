@@ -48,6 +48,7 @@ def test_programs_get_the_progress_of_a_job_under_clear_names() -> None:
         ("count", 1),
         ("found", 0),
         ("expected", 0.0),
+        ("doubtful", False),
     ]
 
 
