@@ -2,6 +2,7 @@
 
 import pytest
 
+from nonsuch import Puzzle
 from nonsuch.networks.pool.facts import CAUGHT
 from tests.cli.conftest import run_here
 from tests.helpers.needs import lacks
@@ -26,7 +27,7 @@ SourceFileLoader.exec_module = load_with_fault
 
 def faulty_miner(network, scanner, engine="threads --threads 1"):
     """Its worker processes have the fault too."""
-    module = "gpus" if scanner == "GpuScanner" else "cpu.scanners"
+    module = {"GpuScanner": "gpus", "ScryptScanner": "scrypt.scanner"}.get(scanner, "cpu.scanners")
     (network.folder / "sitecustomize.py").write_text(FAULT.format(module=module, scanner=scanner))
     # With `--engine`, it starts a new interpreter.
     options = "--json", "--name", "faulty", "--engine", *engine.split()
@@ -40,14 +41,11 @@ def faulty_miner(network, scanner, engine="threads --threads 1"):
         ("KernelScanner", "threads --threads 1"),
         ("KernelScanner", "processes --threads 1"),
         ("KernelScanner", "dask --threads 1"),
-        ("GpuScanner", "gpu --device 1"),
     ],
 )
 def test_a_fault_in_generated_code_spoils_no_answer(network, scanner, engine):
     if "dask" in engine:
         pytest.importorskip("distributed")
-    if scanner == "GpuScanner" and not has_gpu():
-        lacks("gpu", "there is no GPU here")
     pool = network.pool("--verbose")
     faulty_miner(network, scanner, engine)
     pool.wait_for("miner joined", miner="faulty")
@@ -59,6 +57,26 @@ def test_a_fault_in_generated_code_spoils_no_answer(network, scanner, engine):
     network.miner("honest")
     assert answer_of(client).nonce == 8573337
     assert {fact["miner"] for fact in pool.has_seen("cheated")} == {"faulty"}
+
+
+@pytest.mark.parametrize("engine", ["gpu --device 1", "threads --threads 1 --device 1"])
+def test_a_miner_continues_without_a_gpu_that_fails_its_trial(network, engine):
+    if not has_gpu():
+        lacks("gpu", "there is no GPU here")
+    pool = network.pool()
+    miner = faulty_miner(network, "GpuScanner", engine)
+    assert answer_of(network.submit("Alice pays Bob 44", 9_999_999)).nonce == 8573337
+    miner.wait_for_complaint("it has missed the share")
+    assert not pool.has_seen("cheated")
+
+
+def test_a_fault_in_the_code_for_scrypt_spoils_no_answer(network):
+    pool, puzzle = network.pool(), Puzzle("Alice pays Bob 44", hash="scrypt")
+    faulty_miner(network, "ScryptScanner")
+    client = network.submit("Alice pays Bob 44", 4000, "--hash", "scrypt")
+    assert pool.wait_for("cheated", miner="faulty")["results"] <= 12  # All were of its trial.
+    network.miner("honest")
+    assert answer_of(client).nonce == min(range(4001), key=puzzle.digest)
 
 
 def test_status_says_why_a_job_stands_still_with_only_such_a_miner(network):

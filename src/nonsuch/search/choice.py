@@ -78,7 +78,8 @@ class ScannerChoice:
 
     `share_word` is the highest leading word of a share, or 0. Easy shares get no kernel, unless
     GPUs should search alone, or `kernel_worth_nonces` says from how many nonces on one is used.
-    A search that `stands_for` more nonces waits for their code, and uses it however short it is.
+    A search that `stands_for` more nonces waits for their code, and uses it however short it is;
+    its GPUs are `gpus_on_trial`. If code is `tried` only for some nonces, it uses no faster code.
 
     `segments` and `missed` are for one thread at a time. Raises `LocalError` for a number of
     threads that makes no sense, and if the memory is too small for one hash.
@@ -95,15 +96,21 @@ class ScannerChoice:
         gpus: Gpus | None,
         kernel_worth_nonces: int | None = None,
         stands_for: int = 0,
+        tried: int = 0,
     ) -> None:
         self._puzzle = puzzle
         self._start, self._stop = nonces.start, nonces.stop
         self._until = until
         self._algorithm = GeneralCode.serving(puzzle.versions[0])
         likely = self._likely_stop(self._start) - self._start
-        if stands_for:
-            has_kernel = stands_for >= FIRST_KERNEL_WORTH_NONCES
-            kernel_worth_nonces = 1 if has_kernel else NONCE_COUNT_MAX + 1
+        work = stands_for or tried or NONCE_COUNT_MAX
+        may_have_kernel = work >= FIRST_KERNEL_WORTH_NONCES
+        if stands_for or not may_have_kernel:
+            kernel_worth_nonces = 1 if may_have_kernel else NONCE_COUNT_MAX + 1
+        if gpus is None and threads is None and work >= CALIBRATION_WORTH_NONCES:
+            gpus = unasked_gpus()
+        if threads == 0 and (stands_for or not may_have_kernel):
+            threads = None
         self._nonces = max(self._stop - self._start, GENERAL_WORTH_NONCES * stands_for)
         if kernel_worth_nonces is None and threads != 0 and not is_worth_midstate(puzzle, likely):
             self._algorithm, kernel_worth_nonces = None, NONCE_COUNT_MAX + 1
@@ -120,11 +127,11 @@ class ScannerChoice:
             puzzle, self._start, self._general_stop, self._stop, kernel_worth_nonces, likely=likely
         )
         self._gpu_algorithm = gpu_algorithm(puzzle)
-        self._gpus = unasked_gpus() if gpus is None and threads is None else gpus
+        self._gpus = gpus if may_have_kernel else None
         wanted = self._wanted_threads(threads)
         if self._gpu_algorithm is None:
             self._gpus = None
-        is_worth = tables_pay_off(puzzle, likely, wanted)
+        is_worth = may_have_kernel and (stands_for or tables_pay_off(puzzle, likely, wanted))
         self._tables = tables_for(puzzle, wanted) if is_worth else 0
         has_code = self._can_have_code()
         self.wants_hashers = not has_code and hashers_serve(puzzle)
@@ -133,12 +140,10 @@ class ScannerChoice:
         is_parallel = has_code or self.wants_hashers or self._is_costly
         self.threads = self._useful_threads(wanted if is_parallel else min(wanted, 1))
         """How many threads without a GPU are useful."""
-        self._is_trial_of_gpus = False
+        self.gpus_on_trial: tuple[Gpu, ...] = ()
         if stands_for:
-            is_long = stands_for >= CALIBRATION_WORTH_NONCES
-            self.load_code(is_long=is_long or threads == 0)
-            if (is_long or threads == 0) and self.open_gpus():
-                self.threads, self._is_trial_of_gpus = 0, True
+            self.load_code(is_long=stands_for >= CALIBRATION_WORTH_NONCES)
+            self.gpus_on_trial, self._gpus = self.open_gpus(), None
 
     # The scanner of a stripe.
 
@@ -191,7 +196,7 @@ class ScannerChoice:
 
     def short_nonces(self) -> int:
         """How many nonces take so little time that the calling thread searches them alone."""
-        if self._is_costly or self._is_trial_of_gpus:
+        if self._is_costly:
             return 0
         if not self.threads and self._start < self._stop:  # Only nonces that are too few for a GPU.
             first = self.segments.at(self._start)
@@ -243,7 +248,7 @@ class ScannerChoice:
     # Code that is not in memory yet.
 
     def load_code(self, *, is_long: bool = True, is_retimed: bool = False) -> None:
-        """Have the generated code for this search in memory; if it `is_long`, the best, and GPUs.
+        """Have the generated code for this search in memory, also on GPUs; if `is_long`, the best.
 
         With `is_retimed`, the kernels are timed again now, and not during the search.
         Raises `LocalError` for processor features that make no sense.
@@ -259,7 +264,7 @@ class ScannerChoice:
                 (kernels.retimed if is_retimed and self.threads else loader).load(
                     segment.shared(layout)
                 )
-        if self._gpus is not None and layouts and is_long:
+        if self._gpus is not None and layouts:
             with contextlib.suppress(KernelUnavailable):
                 self._gpus.load(None)
             for gpu, layout in itertools.product(self.open_gpus(), layouts):

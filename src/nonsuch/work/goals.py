@@ -61,10 +61,18 @@ class Shares:
 class TrialShares(Shares):
     """`Shares` of a few nonces, found by the code that a search of `stands_for` nonces would use.
 
-    The search waits for that code. A pool tests a new miner in this way.
+    The search waits for that code. A pool tests a new miner in this way. Each GPU that such a
+    search would use also searches all these nonces, and is left out if it misses a share.
     """
 
     stands_for: int = 1
+
+
+@dataclass(frozen=True, slots=True)
+class TriedShares(Shares):
+    """`Shares`, found without code and GPUs that only more than `tried` nonces would use."""
+
+    tried: int = 1
 
 
 Goal = First | Lowest | Shares

@@ -88,11 +88,13 @@ class HashFunction:
     salt: bytes | None = None
     library: str = "hashlib"
     """The package that computes `digests`."""
+    cheap: str = ""
+    """If it is made to take time and memory: its name with parameters that take hardly any."""
 
     @property
     def is_slow(self) -> bool:
-        """Whether it is made to take time and memory. A core leaves it to its driver."""
-        return self.memory > 0
+        """Whether it takes time and memory. A core leaves it to its driver."""
+        return self.cheap not in ("", self.name)
 
     @property
     def family(self) -> str:
@@ -305,9 +307,9 @@ class _Parameters(NamedTuple):
     numbers: Mapping[str, int]
     salt: bytes | None
 
-    def full_name(self, name: str) -> str:
-        """The full name."""
-        parts = [f"{key}={value}" for key, value in self.numbers.items()]
+    def full_name(self, name: str, **others: int) -> str:
+        """The full name, with these numbers in place of its own."""
+        parts = [f"{key}={value}" for key, value in {**self.numbers, **others}.items()]
         salt = [] if self.salt is None else [f"salt={self.salt.hex()}"]
         return f"{name}:{','.join(parts + salt)}"
 
@@ -389,8 +391,8 @@ def _make_scrypt(name: str, values: _Parameters) -> HashFunction:
     seconds = r * p * (n * 3e-7 + 3e-6) + size * 3e-8 + 1e-5
     # PBKDF2 hashes the salt again for each 32 of these bytes.
     byte_seconds = 2e-9 * (4 * r * p if values.salt is None else 2)
-    full_name, digests = values.full_name(name), _batch_hasher(digest)
-    return HashFunction(full_name, size, digest, digests, memory, seconds, byte_seconds, *values)
+    parts = values.full_name(name), size, digest, _batch_hasher(digest), memory, seconds
+    return HashFunction(*parts, byte_seconds, *values, cheap=values.full_name(name, n=8, r=1, p=1))
 
 
 def _make_argon2id(name: str, values: _Parameters) -> HashFunction:
@@ -416,8 +418,8 @@ def _make_argon2id(name: str, values: _Parameters) -> HashFunction:
 
     # For each KiB and pass. With several lanes, the library starts four threads a lane and pass.
     seconds = (t + 1) * m * 5e-7 + (p > 1) * t * p * 2e-4 + size * 1e-8 + 2e-5
-    full_name, digests = values.full_name(name), _batch_hasher(digest)
-    return HashFunction(full_name, size, digest, digests, memory, seconds, library="argon2-cffi")
+    parts = values.full_name(name), size, digest, _batch_hasher(digest), memory, seconds
+    return HashFunction(*parts, library="argon2-cffi", cheap=values.full_name(name, m=16, t=1, p=1))
 
 
 def _validate_memory(name: str, memory: int) -> int:

@@ -375,20 +375,17 @@ def test_a_slow_result_with_a_share_of_another_shard_is_not_hashed():
         assert table.suspect.closed == "cheating: shares that do not ascend within [1000, 1064)"
 
 
-@pytest.mark.parametrize(
-    ("expected", "named", "passed"), [(0, 15, 0), (0, 16, 1), (999, 16, 0)], ids=str
-)
-def test_only_an_auditor_with_16_shares_clears_a_suspect_of_a_slow_job(expected, named, passed):
+@pytest.mark.parametrize(("expected", "passed"), [(0, 1), (999, 0)], ids=str)
+def test_no_suspect_clears_another_suspect_of_a_slow_job(expected, passed):
     table = Audited(puzzle=SLOW)
     miners = table.pool.miners.by_peer
     drift = miners[table.suspect.number].standing.slow_drift
     drift.add(999, 0)
-    shares = len(table.suspect.result().nonces)
     table.results()
     auditor = up_to_date(table, "auditor")
     table.hashes_results()
     auditor.says(Capacity(2))
-    miners[auditor.number].standing.slow_drift.add(expected, named - shares)
+    miners[auditor.number].standing.slow_drift.add(expected, 0)
     auditor.works(next(lease for lease in auditor.leases.values() if lease.start == 1000))
     table.hashes_results()
     assert table.statistics.audits_passed == passed

@@ -360,7 +360,9 @@ def test_checks_take_the_same_time_if_a_miner_has_generated_code(gain: int) -> N
 
     class Counting(TamperingCore):
         def edit(self, send):
-            shares.extend(send.message.nonces if isinstance(send.message, Result) else ())
+            if isinstance(result := send.message, Result):
+                lease = world.core("pool").leases[result.lease]
+                shares.extend(() if lease.stands_for else result.nonces)
             return [send]
 
     miner = Counting(Miner(Hello("miner"), world.new_rng()))

@@ -265,8 +265,10 @@ def test_a_pause_takes_back_only_the_leases_that_have_not_begun() -> None:
     assert miner.ranges == [(200, 300), (300, 400)]
 
 
-@pytest.mark.parametrize(("rate", "seconds"), [(1000.0, 23), (25.0, 43)])
-def test_a_lease_is_overdue_after_ten_times_its_time_and_the_grace(rate, seconds) -> None:
+@pytest.mark.parametrize(("rate", "seconds"), [(1000.0, 21), (25.0, 43)])
+def test_a_lease_is_overdue_nine_times_its_time_and_the_grace_after_its_deadline(
+    rate, seconds
+) -> None:
     """Its time is at least a shard time. The pool looks at this miner every two seconds."""
     table = Table(SMALL, begin=100.0)
     client, blind = table.client(), table.miner("blind", rate=rate, wire="liteminer")

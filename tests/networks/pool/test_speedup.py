@@ -178,9 +178,18 @@ def test_the_scenarios_notice_if_a_further_miner_slows_jobs(monkeypatch):
         list(map(check_further_miner, range(40)))
 
 
-@pytest.mark.parametrize("seed", [125, 662, 19946454])
+@pytest.mark.parametrize("seed", [125, 662, 2149, 19946454])
 def test_the_pool_learns_the_distance_of_a_miner_whose_leases_are_never_small(seed):
     check_further_miner(seed)
+
+
+@pytest.mark.parametrize("seed", [149, 20721, 21386, 21700])
+def test_a_short_job_does_not_wait_for_the_trial_of_a_slow_miner(seed):
+    check_further_miner(seed)
+
+
+def test_a_slow_miner_beside_a_fast_one_is_not_taken_for_a_distant_one():
+    check_further_miner(8916)
 
 
 def test_the_pool_audits_a_short_job_sooner_than_a_distant_miner():

@@ -6,19 +6,32 @@ import pytest
 
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.messages import PUZZLE_VERSION, Capacity, Express, Hello, Lease, Result
+from nonsuch.networks.pool.messages import (
+    PUZZLE_VERSION,
+    Capacity,
+    Decline,
+    Express,
+    Hello,
+    Lease,
+    Result,
+    Retire,
+)
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import Relay
+from nonsuch.networks.pool.scenarios.hash_functions import StandIns
 from nonsuch.networks.pool.server import trial
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Received, Send
 from nonsuch.scenarios.cores import TamperingCore
-from nonsuch.sim.world import Ranks, World
+from nonsuch.sim.access import AccessLink
+from nonsuch.sim.world import World
+from nonsuch.work.nonce import Mask
 from nonsuch.work.presets import liteminer
-from tests.networks.pool.table import PUZZLE, TRUSTING, Table, cheats, lowest, rank, submit
+from tests.networks.pool.table import PUZZLE, TRUSTING, Table, cheats, lowest, submit
 
-RANKS = Ranks()
+RANKS = StandIns()
+SCRYPT = replace(PUZZLE, hash="scrypt:n=16384,r=8")
 RATE = 40_000.0
 """A lease of a trial then has 200 nonces, so only an audit shows what is missing."""
 
@@ -34,26 +47,29 @@ class Faulty(TamperingCore):
 
     def __init__(self, core, defect):
         super().__init__(core)
-        self._overlooks, self._leases = DEFECTS[defect], {}
+        self._overlooks, self._leases, self._puzzles = DEFECTS[defect], {}, {}
 
     def handle(self, event, now):
         if isinstance(event, Received) and isinstance(event.message, Lease):
-            self._leases[event.message.lease] = event.message
+            lease = self._leases[event.message.lease] = event.message
+            if lease.puzzle:
+                self._puzzles[lease.job] = lease.puzzle.puzzle()
         return super().handle(event, now)
 
     def edit(self, send):
         if not isinstance(result := send.message, Result):
             return [send]
         lease = self._leases[result.lease]
-        best = min(result.nonces, key=lambda nonce: rank(PUZZLE, nonce), default=None)
+        digests = RANKS.digests(self._puzzles[lease.job], result.nonces)
+        _, best = min(zip(digests, result.nonces, strict=True), default=(None, None))
         nonces = tuple(nonce for nonce in result.nonces if not self._overlooks(nonce, lease, best))
         return [Send(send.peer, Result(result.lease, result.stop, nonces))]
 
 
 class Stage:
-    def __init__(self, rate=RATE, **settings):
+    def __init__(self, rate=RATE, puzzle=PUZZLE, **settings):
         world = self.world = World(1, ranks=RANKS)
-        self.settings, self.jobs = PoolSettings(**settings), 0
+        self.settings, self.jobs, self.puzzle = PoolSettings(**settings), 0, puzzle
         world.add(
             "pool", lambda: Pool(self.settings, world.new_rng()), listens=True, hash_rate=rate
         )
@@ -64,13 +80,13 @@ class Stage:
             core = Relay(self.settings, hello, rng) if is_relay else Miner(hello, rng)
             return Faulty(core, defect) if defect else core
 
-        self.world.add(name, create, hash_rate=rate, dials=above, listens=is_relay)
+        self.world.add(name, create, hash_rate=rate or RATE, dials=above, listens=is_relay)
         if workers:
             self.world.set_workers(name, [rate / workers] * workers)
 
     def submit(self, first, last, person=""):
         self.jobs += 1
-        job = submit(last, first=first, job=f"job-{self.jobs}")
+        job = submit(last, first=first, job=f"job-{self.jobs}", puzzle=self.puzzle)
         client = Client(Hello("client", person=person), job, self.world.new_rng(), patient=True)
         self.world.add(job.job, lambda: client, dials="pool")
         return client
@@ -82,7 +98,11 @@ class Stage:
 
     def wrong_answers(self, jobs=12, nonces=6000):
         ranges = [(first, first + nonces) for first in range(0, jobs * 2000, 2000)]
-        return sum(self.answer(*ends).nonce != lowest(PUZZLE, *ends) for ends in ranges)
+        return sum(self.answer(*ends).nonce != self.lowest(*ends) for ends in ranges)
+
+    def lowest(self, first, last):
+        nonces = range(first, last + 1)
+        return min(zip(RANKS.digests(self.puzzle, nonces), nonces, strict=True))[1]
 
     @property
     def caught(self):
@@ -105,12 +125,25 @@ def test_a_miner_with_a_defect_spoils_no_answer(defect):
     assert (stage.wrong_answers(), stage.caught) == (0, {"faulty"})
 
 
-def test_without_a_trial_it_would(monkeypatch):
+@pytest.mark.parametrize("above", ["pool", "relay"])
+@pytest.mark.parametrize("defect", DEFECTS)
+def test_nor_does_it_with_a_slow_function(defect, above):
+    stage = Stage(puzzle=SCRYPT)
+    stage.add("relay", is_relay=True)
+    stage.add("faulty", defect, above=above)
+    stage.add("honest", above=above)
+    assert (stage.wrong_answers(nonces=1000), stage.caught) == (0, {"faulty"})
+
+
+@pytest.mark.parametrize(
+    ("puzzle", "nonces"), [(PUZZLE, 6000), (SCRYPT, 1000)], ids=["fast", "slow"]
+)
+def test_without_a_trial_it_would(monkeypatch, puzzle, nonces):
     monkeypatch.setattr(trial, "STAGES", ())
-    stage = Stage()
+    stage = Stage(puzzle=puzzle)
     stage.add("faulty", "drops its best nonce")
     stage.add("honest")
-    assert stage.wrong_answers() > 2
+    assert stage.wrong_answers(nonces=nonces) > 2
 
 
 @pytest.mark.parametrize("kind", ["cluster", "relay", "below a relay", "twins"])
@@ -273,10 +306,59 @@ def test_a_miner_on_trial_gets_no_copy_of_a_long_shard():
     assert (slow.lease.count > 7500, newcomer.of(Lease)) == (True, [])
 
 
-def test_no_trial_is_held_without_audits_for_a_slow_function_or_without_shares():
-    assert not on_trial(10**5, TRUSTING)[2].lease.stands_for
-    scrypt = replace(PUZZLE, hash="scrypt:n=16384,r=8")
-    assert not on_trial(10**5, puzzle=scrypt)[2].lease.stands_for
+@pytest.mark.parametrize(("last", "tried"), [(10**5, 1), (2**20, 2**20), (2**28, 0)])
+def test_each_later_lease_says_for_how_much_work_the_code_was_tried(last, tried):
+    table, _, miner = on_trial(last)
+    leases_of_trial(table, miner)
+    assert miner.lease.tried == tried
+
+
+@pytest.mark.parametrize(("last", "stages"), [(20, 1), (100, 2), (10**4, 3)])
+@pytest.mark.parametrize("nonce", [SCRYPT.nonce, Mask([b"0123456789"] * 4)], ids=["plain", "few"])
+def test_a_slow_function_is_tried_with_cheap_parameters(last, stages, nonce):
+    table, _, miner = on_trial(last - 1, puzzle=replace(SCRYPT, nonce=nonce))
+    assert table.statistics.jobs == 1
+    leases = leases_of_trial(table, miner)
+    assert [lease.stands_for for lease in leases] == sorted(trial.STAGES[:stages] * 6)
+    assert {lease.puzzle.function for lease in leases} == {"scrypt:n=8,r=1,p=1,size=32"}
+    assert len({lease.puzzle.prefix for lease in leases}) == table.statistics.audits_passed
+    assert {retired.job for retired in miner.of(Retire)} == {lease.job for lease in leases}
+    assert (miner.lease.job, miner.lease.start, [*table.pool.jobs]) == ("job", 0, ["job"])
+
+
+def test_a_miner_that_leaves_in_such_a_trial_leaves_nothing_behind():
+    table, _, miner = on_trial(100, puzzle=SCRYPT)
+    miner.works()
+    miner.leaves()
+    table.searches_itself()
+    assert ([*table.pool.jobs], table.pool.audited, table.pool.leases) == (["job"], {}, {})
+
+
+def test_a_miner_that_declines_such_a_trial_declines_its_job():
+    table, _, miner = on_trial(100, puzzle=SCRYPT)
+    for lease in miner.of(Lease):
+        miner.says(Decline(lease.job, "function"))
+    assert (len(miner.of(Lease)), table.pool.leases) == (6, {})
+    assert table.statistics.jobs_described[0].why == "miners lack its hash function, scrypt"
+
+
+def test_the_first_job_behind_a_distant_relay_takes_hardly_longer_than_without_it():
+    def seconds(above):
+        stage = Stage(10_000.0)
+        stage.world.set_access("pool", AccessLink(delay_seconds=0.15))
+        stage.add("relay", is_relay=True, rate=0.0)
+        stage.world.run(1)
+        for number in range(4):
+            stage.add(f"miner-{number}", above=above, rate=10_000.0)
+        stage.world.run(5)
+        return stage.answer(0, 40_000).seconds
+
+    assert seconds("relay") < 1.5 * seconds("pool")
+
+
+def test_no_trial_is_held_without_audits_or_without_shares():
+    lease = on_trial(10**5, TRUSTING)[2].lease
+    assert (lease.stands_for, lease.tried) == (0, 0)
     table = Table(PoolSettings(), has_trials=True)
     blind = table.miner(wire="liteminer")
     table.client().says(submit(10**5, puzzle=liteminer(b"blind")))

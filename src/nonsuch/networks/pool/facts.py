@@ -20,6 +20,9 @@ BRIEF_WAITS = CHECKS, TURN, AUDITS = (
 OUTRANKED = "its owner has a job with a higher priority"
 """A reason that may last."""
 
+TRIAL_JOB = "(trial) "
+"""Begins the id of a job that only tests a miner."""
+
 CAUGHT = (
     "the pool catches each of its miners with wrong results, again and again (its log says how)"
 )

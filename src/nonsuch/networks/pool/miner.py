@@ -38,7 +38,7 @@ from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.node import Advanced, Cancel, Capacity, Connected, Finish, Search, Searched, Started
 from nonsuch.support.basics.bounded_dict import BoundedDict
-from nonsuch.work.goals import Goal, Lowest, Shares, TrialShares
+from nonsuch.work.goals import Goal, Lowest, Shares, TrialShares, TriedShares
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import SHARES_MAX, expected_shares, limit_of_bits
@@ -507,4 +507,6 @@ def _goal_of_lease(lease: messages.Lease, puzzle: Puzzle) -> Goal:
     if lease.count > SHARES_MAX and expected_shares(lease.count, limit) > SHARES_ASKED_MAX:
         raise RemoteProtocolError("the lease asks for more shares than a result can carry")
     until = None if lease.target is None else messages.target_of(lease.target, puzzle.origin)
-    return TrialShares(limit, until, lease.stands_for) if lease.stands_for else Shares(limit, until)
+    if lease.stands_for:
+        return TrialShares(limit, until, lease.stands_for)
+    return TriedShares(limit, until, lease.tried) if lease.tried else Shares(limit, until)

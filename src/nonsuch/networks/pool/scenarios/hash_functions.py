@@ -69,7 +69,8 @@ class StandIns(Ranks):
 
     def slowness(self, puzzle: Puzzle) -> float:
         """See `Ranks`."""
-        return max(1.0, USUAL_RATE * puzzle.function.seconds)
+        function = puzzle.function
+        return USUAL_RATE * function.seconds if function.cheap else 1.0
 
 
 class SimpleMiner(TamperingCore):
@@ -132,7 +133,7 @@ class HashesScenario(relay.RelayScenario):
         return lambda: Miner(
             Hello("miner", name=name, rate=rate),
             self.world.new_rng(),
-            can_search=lambda puzzle, _nonces, _goal: not puzzle.function.is_slow,
+            can_search=lambda puzzle, _nonces, _goal: not puzzle.function.cheap,
         )
 
     def _check_outcome(self) -> None:

@@ -14,8 +14,8 @@ must hold:
 * nothing in the pool refers to a job that has ended.
 
 Liars that lie from their start fail their trial, however often they return, so they spoil no
-answer. Other liars begin later, use LiteMiner's wire, or search a slow function. If only some
-shards are audited, an answer beside these must be valid, but need not be the best.
+answer. Other liars begin later, or use LiteMiner's wire. If only some shards are audited,
+ an answer beside these must be valid, but need not be the best.
 
 Some runs have a node with `--pool` from the start. Some then get endless jobs of the node's user,
 of which not all miners can search all, and a job of a few nonces. Each endless job must advance,
@@ -716,8 +716,7 @@ class PoolScenario(FaultScenario[PoolStory]):
         """Whether a liar may search this job that no trial has stopped."""
         if job.client == LITEMINER_CLIENT and "liteminer-liar" in self._liars:
             return True
-        is_slow = job.submit.puzzle.puzzle().function.is_slow
-        return bool(self.cheats) and (self._honest_results > 0 or is_slow)
+        return bool(self.cheats) and self._honest_results > 0
 
     def _check_answer(self, job: _Case, nonces: tuple[int, ...], *, is_exact: bool) -> None:
         if is_exact and nonces != job.answer:

@@ -17,8 +17,7 @@ elsewhere in the shard. Only when the pieces add up to a whole lease does the po
 before them, and drop its suspicion.
 
 **Slow functions** give few shares (`slow_hashes.py`), so one passed audit ends no suspicion: only
-further shares do. Until then each shard of the miner is audited, and it waits for each audit. The
-pool repeats such an audit unless the auditor has named many shares itself.
+further shares do. Until then each shard of the miner is audited, and the pool repeats its audits.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ from functools import partial
 
 from nonsuch.networks.pool import facts, messages, records
 from nonsuch.networks.pool.miner_mistakes import likely_mistake
-from nonsuch.networks.pool.server.audit_queue import WORTH_SHARES, Audit, AuditVerdict
+from nonsuch.networks.pool.server.audit_queue import Audit, AuditVerdict
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Unaudited
@@ -115,7 +114,7 @@ class AuditPolicy:
             self._finish_audit(audit, miner, scan)
         else:
             miner.standing.drift_of(job).add(scan.expected, len(scan.shares))
-            miner.standing.trial_of(job).nonces += lease.searched
+            miner.standing.trial_of(job).nonces += lease.searched * job.weight
             self._accept_or_audit(miner, job, lease.start, scan, lease.quota, lease)
 
     def _update_miner_rate(self, lease: LeaseRecord, count: int) -> None:
@@ -176,8 +175,7 @@ class AuditPolicy:
             quota = quota or quota_for(count)
             audit = Audit(job, entry, miner, scan, quota, entry.start, entry.stop, self._pool.now)
             audit.narrow(nonces)
-            is_suspect = job.is_slow and miner.standing.slow_drift.suspicious
-            audit.holds = scan.doubtful or is_suspect or stands_for > 0
+            audit.holds = scan.doubtful or stands_for > 0
             audit.stands_for = stands_for
             audit.is_express = lease is not None and lease.is_express
             self._pool.audit_queue.add(audit)
@@ -282,13 +280,8 @@ class AuditPolicy:
             self._pool.audit_queue.put_back(audit)
             return False
         # Two miners that search nothing of a slow job agree, and neither result is doubtful.
-        drift = auditor.standing.slow_drift
-        is_stranger = drift.suspicious or drift.observed < WORTH_SHARES
-        if (
-            scan.doubtful
-            or audit.scan.doubtful
-            or (audit.holds and audit.job.is_slow and is_stranger)
-        ):
+        is_suspect = audit.job.is_slow and auditor.standing.slow_drift.suspicious
+        if scan.doubtful or audit.scan.doubtful or is_suspect:
             self._pool.audit_queue.repeat_in_pool(audit, auditor, scan)
             return False
         return True

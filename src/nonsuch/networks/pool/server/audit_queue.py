@@ -95,7 +95,7 @@ class Audit(msgspec.Struct, eq=False):
     `scan` is what the suspect reported for them. `testimony` is an auditor that found nothing
     wrong, and its result; if one of the two results is doubtful, the pool repeats the audit. If
     the audit `holds` the suspect, that gets no work until the audit has ended. `stands_for` and
-    `is_express` are those of the suspect's lease.
+    `is_express` are those of the suspect's lease. If it `is_urgent`, it waits for no fast auditor.
     """
 
     job: Job
@@ -112,11 +112,17 @@ class Audit(msgspec.Struct, eq=False):
     holds: bool = False
     stands_for: int = 0
     is_express: bool = False
+    is_urgent: bool = False
 
     @property
     def count(self) -> int:
         """How many nonces are to be searched again."""
         return self.stop - self.start
+
+    @property
+    def is_for_the_pool(self) -> bool:
+        """Whether no miner may do it any more."""
+        return self.testimony is not None or self.losses >= LOSSES_MAX
 
     def narrow(self, nonces: range) -> None:
         """Have only these nonces searched again."""
@@ -220,7 +226,7 @@ class AuditQueue:
 
     def trial_due(self, miner: MinerRecord, job: Job) -> int:
         """What the miner's next lease of this job stands for; 0 if it needs no trial."""
-        has_trial = self._settings.audit_fraction and miner.evidence and not job.is_slow
+        has_trial = self._settings.audit_fraction and miner.evidence
         return miner.standing.trial_of(job).stands_for(job) if has_trial else 0
 
     def nonces_max(self, miner: MinerRecord, job: Job) -> float:
@@ -243,8 +249,7 @@ class AuditQueue:
         seconds = audit.count / self._auditors_rate(audit.suspect, job)
         part.time += seconds * self._jobs_of_user[job.user]
         audit.turn = part.time
-        if audit.is_express or audit.stands_for:
-            audit.since = -math.inf
+        audit.is_urgent = audit.is_express or audit.stands_for > 0
         self._queue(audit)
 
     def _queue(self, audit: Audit) -> None:
@@ -284,13 +289,12 @@ class AuditQueue:
 
     def hurry(self, audit: Audit) -> None:
         """An auditor is too far for this short job: the audit is the next again, and urgent."""
-        audit.since = -math.inf
+        audit.is_urgent = True
         self._queue(audit)
 
     def repeat_in_pool(self, audit: Audit, witness: MinerRecord, testimony: Scan) -> None:
         """A miner found nothing wrong, but a result is doubtful: the pool repeats the audit."""
         audit.testimony = witness, testimony
-        audit.losses = LOSSES_MAX
         self._queue(audit)
 
     def drop(self, job: Job | None = None, suspect: MinerRecord | None = None) -> list[Audit]:
@@ -328,7 +332,8 @@ class AuditQueue:
 
     def deadline_of(self, audit: Audit) -> float:
         """From this time on, any miner may do the audit, however slow it is."""
-        return audit.since + SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds
+        seconds = 0.0 if audit.is_urgent else SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds
+        return audit.since + seconds
 
     def is_fast_enough(self, miner: MinerRecord, audit: Audit) -> bool:
         """Whether this miner would finish soon, or sooner than most other miners."""
@@ -371,7 +376,7 @@ class AuditQueue:
         """Whether this is another miner that has passed, has the evidence, and can search it."""
         suspect, job = audit.suspect, audit.job
         # A miner that has connected again has a new record, and must not audit itself.
-        if miner is self._miners.lives.get(suspect.life, suspect) or audit.losses >= LOSSES_MAX:
+        if miner is self._miners.lives.get(suspect.life, suspect) or audit.is_for_the_pool:
             return False
         has_evidence = miner.evidence or not suspect.evidence
         return has_evidence and miner.can_search(job) and not self.trial_due(miner, job)

@@ -177,6 +177,11 @@ class ConnectedMiners:
                 sums[miner.speed.function] = sums.get(miner.speed.function, 0.0) + rate
         return dict(sorted(sums.items(), key=lambda pair: -pair[1])[:KINDS_MAX])
 
+    def likely_rate(self) -> float:
+        """The rate of all miners with SHA-256. Until one is measured, their hints count: O(n)."""
+        able = (miner for miner in self.by_peer.values() if miner.is_able)
+        return self.rate_of("").rate or sum(miner.speed.hint for miner in able)
+
     def able_for(self, job: Job) -> int:
         """How many miners can search this job."""
         able = sum(n for version, n in self._versions.items() if version >= job.puzzle_version)
@@ -320,14 +325,15 @@ class ConnectedMiners:
         if lease.began_at != lease.leased_at:
             return
         job, speed = lease.job, lease.miner.speed
-        # A slow line also lowers the measured rate, so the highest known one counts.
-        rate = max(speed.rate_for(job), self.rate_of(job.function).usual_rate)
-        rate = rate if job.function else max(rate, speed.hint / max(1, speed.slots))
+        # A slow line also lowers the measured rate, so its hint counts too, or else the usual rate.
+        hint = 0.0 if job.function else speed.hint / max(1, speed.slots)
+        rate = max(speed.rate_for(job), hint or self.rate_of(job.function).usual_rate)
         seconds = (count or lease.stop - lease.start) / rate if rate else math.inf
         lag = now - lease.leased_at - seconds
         if seconds < SMALL_SECONDS:
-            if lease.stands_for and lease.miner.results > 1:
+            if lease.stands_for and speed.has_lag:
                 lag = min(lag, speed.lag_seconds)  # A wait for a compiler is no distance.
+            speed.has_lag |= count > 0
             self.set_lag(lease.miner, lag if count else max(lag, speed.lag_seconds))
         elif lease.stands_for and not count:
             # At a low hash rate, no lease of a trial is small, and each short job would wait for

@@ -25,6 +25,7 @@ import msgspec
 from nonsuch.networks.pool.messages import target_of, version_for
 from nonsuch.networks.pool.records import JobOpened, Record
 from nonsuch.networks.pool.settings import hash_seconds
+from nonsuch.work.hashes import FAST_SECONDS
 from nonsuch.work.puzzle import Merit, Proof, Puzzle, is_far_miss
 from nonsuch.work.questions import expected_work
 from nonsuch.work.ranges import RangeSet
@@ -100,7 +101,11 @@ class Job:
         self.kind = self.puzzle.kind
         self.function = self.puzzle.function.name if opened.puzzle.function else ""
         self.hash_seconds = hash_seconds(self.puzzle)
-        self.is_slow = self.puzzle.function.is_slow
+        function = self.puzzle.function
+        self.is_slow = function.is_slow
+        self.weight = round(function.seconds / FAST_SECONDS) if self.is_slow else 1
+        """For how many nonces of SHA-256 each of its nonces counts in a trial."""
+        self.trial_kind = self.kind.replace(function.name, function.cheap or function.name)
         self.hasher = self.puzzle
         """Gives the pool the hash of a nonce that a result names."""
         self.cause = ""
@@ -198,6 +203,11 @@ class Job:
     def proof_work(self) -> float:
         """The expected hashes for the missing proofs; infinite without a target."""
         return self.work * max(1, self.opened.count - len(self.proofs))
+
+    @property
+    def likely_work(self) -> float:
+        """The work that it probably needs, in nonces of SHA-256."""
+        return min(self.total, self.proof_work) * self.weight
 
     @property
     def reach(self) -> float:

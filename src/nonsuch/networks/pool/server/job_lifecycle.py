@@ -44,7 +44,7 @@ from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, 
 from nonsuch.networks.pool.server.result_validation import Scan
 from nonsuch.networks.pool.server.shard_size import ShardSize, seconds_min
 from nonsuch.networks.pool.server.slow_hashes import OWN, SlowHashQueue
-from nonsuch.networks.pool.server.trial import lowest_nonce
+from nonsuch.networks.pool.server.trial import TRIAL_SECONDS, TrialJob, lowest_nonce
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Cancel, Search
 from nonsuch.work.goals import Goal
@@ -60,6 +60,9 @@ WAITING_A_ROUND = 250
 
 OVERDUE_FACTOR = 10.0
 """A lease is lost if it takes this many times as long as it should, in spite of heartbeats."""
+
+JOB_ID_BYTES = 16
+"""Random bytes in the id of a job that the pool makes itself, so that no other job has the same."""
 
 
 class JobLifecycle(Server[PoolSession]):
@@ -126,6 +129,10 @@ class JobLifecycle(Server[PoolSession]):
         self._order += 1
         return self._order
 
+    def new_job_id(self) -> str:
+        """The id for a job that no client has named."""
+        return self.rng.getrandbits(8 * JOB_ID_BYTES).to_bytes(JOB_ID_BYTES).hex()
+
     def schedule(self, job: Job, *, paused: bool, priority: int) -> None:
         """Pause or resume a job, and set its priority.
 
@@ -158,6 +165,8 @@ class JobLifecycle(Server[PoolSession]):
             job = next((other for other in others if not self.is_too_far(miner, other)), None)
         if job is None or self.has_whole_trial(miner, job):
             return False
+        if self._lease_trial_job(job, miner):
+            return True
         count = self.shard_size.nonces(job, miner, job_queue.nonces_to_divide(job, miner.speed))
         if not miner.has_room and not job_queue.may_prefetch(job, miner.speed, count):
             return False
@@ -165,6 +174,21 @@ class JobLifecycle(Server[PoolSession]):
         miner.shard_credit -= miner.speed.slot_seconds(job, count) or math.inf
         self._send_lease(job, self._allocate_shard(job, count, miner), miner)
         return True
+
+    def _lease_trial_job(self, job: Job, miner: MinerRecord, *, is_express: bool = False) -> bool:
+        """Lease a `TrialJob` in place of a shard of this job, if the miner needs one."""
+        if not (job.is_slow and self.audit_queue.trial_due(miner, job)):
+            return False
+        trial = TrialJob(job, facts.TRIAL_JOB + self.new_job_id(), self.now)
+        self.open_job(trial)
+        shard = self._allocate_shard(trial, trial.total, miner)
+        self._send_lease(trial, shard, miner, is_express=is_express)
+        self.stop_leasing(trial, "its lease has ended")
+        return True
+
+    def _job_behind(self, job: Job) -> Job:
+        """The job itself, or the open one for which it is a trial."""
+        return self.jobs.get(job.slow_id, job) if isinstance(job, TrialJob) else job
 
     def has_whole_trial(self, miner: MinerRecord, job: Job) -> bool:
         """Whether the miner holds all the leases that it needs for its trial's stage."""
@@ -197,6 +221,8 @@ class JobLifecycle(Server[PoolSession]):
 
     def lease_express(self, job: Job, miner: MinerRecord) -> None:
         """Lease a small shard of a short job. The miner searches it at once, even if it is busy."""
+        if self._lease_trial_job(job, miner, is_express=True):
+            return
         left = self.job_queue.nonces_to_divide(job, miner.speed)
         count = self.shard_size.express_nonces(job, miner, left)
         self._send_lease(job, self._allocate_shard(job, count, miner), miner, is_express=True)
@@ -259,7 +285,8 @@ class JobLifecycle(Server[PoolSession]):
         )
         lease.is_express, lease.stands_for = is_express, self.audit_queue.trial_due(miner, job)
         work = count if job.until is None else job.work
-        lease.likely_seconds = (seconds or math.inf) * min(1, work / count)
+        unknown = TRIAL_SECONDS if lease.stands_for else math.inf
+        lease.likely_seconds = (seconds or unknown) * min(1, work / count)
         self.active[job.id] = job
         miner.hold(lease)
         self.fair_share.charge(lease)
@@ -268,9 +295,8 @@ class JobLifecycle(Server[PoolSession]):
         puzzle = job.opened.puzzle if miner.note_puzzle(job, number, now) else None
         kind = messages.Express if is_express else messages.Lease
         until = None if job.until is None else job.opened.target
-        self.send(
-            miner.peer, kind(number, job.id, start, count, bits, until, puzzle, lease.stands_for)
-        )
+        trial = lease.stands_for, miner.standing.trial_of(job).tried
+        self.send(miner.peer, kind(number, job.id, start, count, bits, until, puzzle, *trial))
         self.reports.leased(lease)
 
     # 2. Give back.
@@ -313,8 +339,10 @@ class JobLifecycle(Server[PoolSession]):
         job = self.jobs.get(decline.job) or self.audited.get(decline.job)
         if job is None or not self.miners.decline(miner, job):
             return False
-        if decline.cause != "code" or not job.cause:  # Users can mend the other causes.
-            job.cause = decline.cause
+        wanted = self._job_behind(job)
+        self.miners.decline(miner, wanted)
+        if decline.cause != "code" or not wanted.cause:  # Users can mend the other causes.
+            wanted.cause = decline.cause
         leases = [lease for lease in miner.leases.values() if lease.job is job]
         self._revoke_and_requeue(leases, "declined")
         return bool(leases)
@@ -349,12 +377,10 @@ class JobLifecycle(Server[PoolSession]):
         self.miners.move_to_back(miner)
 
     def _is_lease_overdue(self, lease: LeaseRecord) -> bool:
-        # The limit follows the measured rate, so that a slow honest miner has enough time.
-        settings = self.settings
-        least = max(settings.shard_seconds, seconds_min(lease.job))
-        seconds = OVERDUE_FACTOR * max(lease.expected_seconds, least)
-        since = max(lease.since, self.resumed_at)
-        return self.now - since > seconds + self.patience_seconds(lease.miner)
+        # The grace follows the measured rate, so that a slow honest miner has enough time.
+        seconds = max(lease.expected_seconds, self.settings.shard_seconds, seconds_min(lease.job))
+        grace = (OVERDUE_FACTOR - 1) * seconds + self.patience_seconds(lease.miner)
+        return self.now > max(lease.deadline, self.resumed_at) + grace
 
     def ignore_late(self, miner: MinerRecord, number: int) -> bool:
         """Ignore the result of a lease that has ended. Returns whether the miner owed one."""
@@ -435,7 +461,7 @@ class JobLifecycle(Server[PoolSession]):
         lease.miner.release(lease)
         self.fair_share.settle_charge(lease, self.now)
         if lease.is_express:
-            self.job_queue.note_if_short(lease.job)
+            self.job_queue.note_if_short(self._job_behind(lease.job))
         if lease.job.ended:
             self.changes.append((lease.job, None))
         return self.audit_queue.leased.pop(lease.number) if lease.is_audit else None

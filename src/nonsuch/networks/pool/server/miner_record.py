@@ -108,6 +108,11 @@ class LeaseRecord(msgspec.Struct, eq=False):
         """When its search began, as far as the pool knows."""
         return self.leased_at if self.began_at is None else self.began_at
 
+    @property
+    def deadline(self) -> float:
+        """When its result should be here. Each test of "too slow" begins with this time."""
+        return self.since + self.expected_seconds + self.miner.speed.lag_seconds
+
     def count_tried(self, count: int) -> None:
         """Note that `count` nonces are tried. For the job, copies and audits count as 0."""
         if count and (self.is_audit or self.shard.leases[0] != self.number):
@@ -164,9 +169,9 @@ class Standing(msgspec.Struct, eq=False):
 
     def trial_of(self, job: Job) -> Trial:
         """Its trial for the job's kind of puzzle."""
-        if job.kind not in self._trials:
-            self._trials[job.kind] = Trial()
-        return self._trials[job.kind]
+        if job.trial_kind not in self._trials:
+            self._trials[job.trial_kind] = Trial()
+        return self._trials[job.trial_kind]
 
     def drift_of(self, job: Job) -> Drift:
         """The drift in which the shares of this job count."""
@@ -211,8 +216,8 @@ class Speed(msgspec.Struct, eq=False):
     is for SHA-256 only. `by_function` has the latest measured rate of a slot by `Job.function`.
     `slot_rate` is for the `function` of its latest shard. Its line needs `delay_seconds` for a
     round trip; this is 0 if the line is faster than its beats can show. `lag_seconds` is how much
-    longer than its search its latest small lease took, which also shows shorter delays. Its
-    quickest result took `quickest_seconds`.
+    longer than its search its latest small lease took, which also shows shorter delays; it
+    `has_lag` once one has come back. Its quickest result took `quickest_seconds`.
     """
 
     hint: float
@@ -226,6 +231,7 @@ class Speed(msgspec.Struct, eq=False):
     function: str = "sha256"
     delay_seconds: float = 0.0
     lag_seconds: float = 0.0
+    has_lag: bool = False
     quickest_seconds: float = math.inf
     _delays: tuple[float, float] = (0.0, 0.0)
     _kind: str = ""
@@ -289,6 +295,7 @@ class Speed(msgspec.Struct, eq=False):
         self.workers = capacity.workers
         self.lease_seconds = capacity.seconds
         if not self.measured:
+            self.hint = capacity.rate or self.hint
             self.slot_rate = self.hint / max(1, capacity.slots)
         self._counted_results = 0
 
@@ -585,15 +592,11 @@ class MinerRecord(msgspec.Struct, eq=False):
                 lease.count_tried(min(per_lease, lease.shard.count))
 
     def remaining_seconds(self, lease: LeaseRecord, now: float) -> float:
-        """Seconds until this lease should be done; if it is overdue, the seconds it has taken."""
+        """Seconds until this lease should be done; past that, the seconds it has taken."""
         if lease.returned_at is not None:
             return 0.0 if lease.is_as_good_as_done else now - lease.returned_at
-        expected, since = self.speed.slot_seconds(lease.job, lease.shard.count), lease.since
+        deadline, since = lease.deadline, lease.since
         if lease.began_at is None:
             oldest = next(iter(self.leases.values()))
-            expected += self.speed.slot_seconds(oldest.job, oldest.shard.count)
-            since = oldest.since
-        else:
-            expected += self.speed.lag_seconds
-        elapsed = now - since
-        return expected - elapsed if expected > elapsed else elapsed
+            deadline, since = oldest.deadline + lease.expected_seconds, oldest.since
+        return deadline - now if now < deadline else now - since

@@ -194,7 +194,9 @@ class ShardSize:
             shown = FIRST_SECONDS * miner.standing.trial_of(job).rate
             own = TRIAL_SECONDS * self._estimated_slot_rate(job, miner.speed) or shown
             fixed = self._settings.shard_nonces or COUNT_MAX
-            count = int(min(max(own, SHARES_EXPECTED), most, job.reach, fixed))
+            # A short job must not wait for a slow miner to search enough nonces for all shares.
+            least = min(count, SHARES_EXPECTED)
+            count = int(min(max(own, least), most, job.reach, fixed))
         elif count > most:
             count = _round_shard_size(most)
         if job.target is not None and job.until is None:

@@ -4,8 +4,8 @@ When a job has nothing left to lease, an idle miner gets a copy of a shard if it
 shard well before the holder. It takes over an audit in the same way. Only a few of the oldest
 leases are compared.
 
-A lease is *late* if it takes far too long, whatever rate its holder claims, or if its job has made
-no progress for that time. The next miner with a measured rate gets a copy of it, busy or not. So no
+A lease is *late* if it is far beyond its `deadline`, or if its job has made no progress for that
+time. The next miner with a measured rate gets a copy of it, busy or not. So no
 job waits for a miner that never answers. An express lease is late much sooner, and its copy is an
 express lease too.
 """
@@ -23,6 +23,7 @@ from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.job_lifecycle import JobLifecycle
 from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord
 from nonsuch.networks.pool.server.shard_size import seconds_min
+from nonsuch.networks.pool.server.trial import TrialJob
 
 COPIES_MAX = 2
 """Leases on one shard at once; a late shard may have more."""
@@ -80,10 +81,9 @@ class Stragglers:
         copies = len(lease.shard.leases)
         if not lease.is_express or lease.returned_at or copies >= EXPRESS_COPIES_MAX:
             return
-        seconds = max(JITTER_SECONDS, lease.expected_seconds, seconds_min(job))
-        is_late = pool.now - lease.leased_at > LATE_FACTOR * seconds * copies
-        may_copy = partial(self._may_copy, lease)
-        if is_late and (miner := next(pool.miners.miners_for_express(job, may_copy), None)):
+        takers = pool.miners.miners_for_express(job, partial(self._may_copy, lease))
+        if self._is_late(lease, JITTER_SECONDS) and (miner := next(takers, None)):
+            lease.copied_at = pool.now
             pool.lease_copy(lease, miner, is_express=True)
 
     def copy_late_lease(self, miner: MinerRecord) -> bool:
@@ -128,16 +128,17 @@ class Stragglers:
     def _may_copy(self, lease: LeaseRecord, miner: MinerRecord) -> bool:
         """A miner on trial gets only tiny shards, because all its results are audited."""
         audit_queue, job = self._pool.audit_queue, lease.job
-        return not audit_queue.trial_due(miner, job) or lease.shard.count <= audit_queue.nonces_max(
-            miner, job
-        )
+        if isinstance(job, TrialJob):
+            return False
+        if not audit_queue.trial_due(miner, job):
+            return True
+        return not job.is_slow and lease.shard.count <= audit_queue.nonces_max(miner, job)
 
     def _move_audit(self, lease: LeaseRecord, miner: MinerRecord) -> None:
         """An audit has no copies. With a slow auditor, a job would take 13 s and not 10 s."""
         pool, audit = self._pool, self._pool.audit_queue.leased[lease.number]
         audit.losses += 1  # This limits how often the audit changes hands.
-        is_late = pool.now - lease.since > lease.expected_seconds + lease.miner.speed.lag_seconds
-        if is_late and lease.began_at is not None and lease.returned_at is None:
+        if pool.now > lease.deadline and lease.began_at is not None and lease.returned_at is None:
             pool.miners.slow_down(lease, pool.now)  # Or its miner would win it back.
         pool.revoke(lease.number)
         pool.lease_audit(audit, miner)
@@ -168,36 +169,33 @@ class Stragglers:
 
     def _find_late_leases(self) -> Iterator[LeaseRecord]:
         """Late leases of jobs that have nothing else left, one for each shard."""
-        settings, leases = self._pool.settings, self._pool.leases
-        late_at = self._pool.now - LATE_FACTOR * settings.shard_seconds - settings.lease_seconds
-        waiting = (job for job in self._pool.active.values() if job.book.open and not job.queued)
+        pool = self._pool
+        waiting = (job for job in pool.active.values() if job.book.open and not job.queued)
         for job in waiting:
-            oldest = leases[next(iter(job.book.open))]
-            if min(oldest.leased_at, job.progressed_at) < late_at:
-                for lease in self._oldest_leases(iter([job])):
-                    if lease.shard.leases[0] == lease.number and self._is_lease_late(lease):
-                        yield lease
+            oldest = pool.leases[next(iter(job.book.open))]
+            if pool.now - min(oldest.leased_at, job.progressed_at) < pool.settings.lease_seconds:
+                continue
+            for lease in self._oldest_leases(iter([job])):
+                grace = pool.settings.shard_seconds, pool.patience_seconds(lease.miner)
+                if lease.shard.leases[0] == lease.number and self._is_late(lease, *grace):
+                    yield lease
 
-    def _is_lease_late(self, lease: LeaseRecord) -> bool:
-        """Whether a copy is due, by the lease's age or by the time without progress in its job.
+    def _is_late(self, lease: LeaseRecord, least_seconds: float, patience: float = 0.0) -> bool:
+        """Whether a copy is due. A lease counts as one of `least_seconds` at least.
 
-        A shard that passes from one lost miner to the next never has an old lease.
+        The deadline also counts from the job's last progress: a holder may claim any rate, and a
+        shard that passes from one lost miner to the next never has an old lease.
         """
-        settings = self._pool.settings
-        if lease.is_as_good_as_done:
-            return False
-        least = max(settings.shard_seconds, seconds_min(lease.job))
-        seconds = max(least, self._expected_seconds(lease))
-        since = max(lease.copied_at, min(lease.leased_at, lease.job.progressed_at))
-        patience = self._pool.patience_seconds(lease.miner)
-        return self._pool.now - since > LATE_FACTOR * seconds + patience
+        seconds, job = min(lease.expected_seconds, self._seconds_max(lease)), lease.job
+        deadline = max(min(lease.deadline, job.progressed_at + seconds), lease.copied_at + seconds)
+        grace = (LATE_FACTOR - 1) * max(seconds, least_seconds, seconds_min(job)) + patience
+        return self._pool.now > deadline + grace and not lease.is_as_good_as_done
 
-    def _expected_seconds(self, lease: LeaseRecord) -> float:
-        """How long the lease should take, with limits to what its holder claims or shows."""
+    def _seconds_max(self, lease: LeaseRecord) -> float:
+        """The longest that the lease should take, whatever its holder claims or shows."""
         speed, settings = lease.miner.speed, self._pool.settings
-        shard_seconds = self._pool.shard_size.seconds(speed)
-        most = shard_seconds if speed.measured else settings.shard_seconds
-        if settings.shard_nonces is not None:
-            usual = self._pool.miners.rate_of(lease.job.function).usual_rate
-            most = max(most, SLOWER_MAX * lease.shard.count / usual) if usual else math.inf
-        return min(lease.expected_seconds, most)
+        most = self._pool.shard_size.seconds(speed) if speed.measured else settings.shard_seconds
+        if settings.shard_nonces is None:
+            return most
+        usual = self._pool.miners.rate_of(lease.job.function).usual_rate
+        return max(most, SLOWER_MAX * lease.shard.count / usual) if usual else math.inf

@@ -6,19 +6,28 @@ with a defect, however often it reconnects, and the pool needs to know no identi
 
 A trial must meet the code that the miner will use. That code depends on the kind of puzzle, so each
 kind has its own trial. It also depends on the length of the work, so a trial has *stages*. A lease
-names the work that it `stands_for`, and the miner searches it with the code for such work.
+names the work that it `stands_for`, and the miner searches it with the code for such work. All
+other leases name the latest stage that is `tried`, so the miner uses no code or GPU of a later one.
+
+The hashes of a slow function would take minutes. So such a lease belongs to a `TrialJob`, which has
+the same function with cheap parameters: these run the same code.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import msgspec
 
+from nonsuch.networks.pool.messages import PuzzleForm
+from nonsuch.networks.pool.records import JobOpened
 from nonsuch.networks.pool.server.job import Job
+from nonsuch.work.nonce import Decimal
 from nonsuch.work.shares import SHARES_EXPECTED
 
 STAGES = (1, 2**20, 2**28)
-"""The nonces for which each stage is due: those of a job, and all that the miner has searched
-before. Our miner changes its code at about these numbers (`search/code_loader.py`)."""
+"""The work for which each stage is due, in nonces of SHA-256: that of a job, and all that the miner
+has done before. Our miner changes its code at about these numbers (`search/code_loader.py`)."""
 
 FAST_NONCE_MIN = 10_000
 """Lower nonces have too few digits for faster code."""
@@ -36,6 +45,9 @@ SLOTS_TRIED_MAX = 64
 TRIAL_SECONDS = 0.005
 """How long a lease of a trial should take its miner, and the pool."""
 
+CHEAP_NONCES = 256
+"""The nonces of a `TrialJob`. With fewer, too many are shares for generated code to search."""
+
 KINDS_TRIED_MAX = 256
 """Kinds of puzzles for which a miner's trial is kept. For others, its trial begins again."""
 
@@ -45,8 +57,38 @@ def lowest_nonce(stands_for: int) -> int:
     return FAST_NONCE_MIN if stands_for > 1 else 0
 
 
+class TrialJob(Job):
+    """One lease of a trial for a `slow` job. No client sees it, and it is not written to disk.
+
+    Its text is its `name`, so each has other shares.
+    """
+
+    def __init__(self, slow: Job, name: str, now: float) -> None:
+        puzzle, last = slow.puzzle, FAST_NONCE_MIN + CHEAP_NONCES - 1
+        nonce, cheap = (
+            puzzle.nonce if last < puzzle.nonce.count else Decimal(),
+            puzzle.function.cheap,
+        )
+        form = PuzzleForm.of(
+            replace(puzzle, prefix=name.encode(), nonce=nonce, suffix=b"", hash=cheap)
+        )
+        super().__init__(JobOpened(name, form, FAST_NONCE_MIN, last, None, stays=False), now)
+        self.slow_id, self._likely_work = slow.id, slow.likely_work
+        self.user, self.flow, self.trial_kind = slow.user, slow.flow, slow.trial_kind
+
+    @property
+    def is_transient(self) -> bool:
+        """It ends with its lease, also if that is lost, and its audit goes on."""
+        return True
+
+    @property
+    def likely_work(self) -> float:
+        """That of the slow job."""
+        return self._likely_work
+
+
 class Trial(msgspec.Struct, eq=False):
-    """One miner's trial for one kind of puzzle, of which it has searched `nonces`.
+    """One miner's trial for one kind of puzzle, of which it has done the work of `nonces`.
 
     It has passed the stages before `stage`. Of that one, audits have confirmed `leases`, counted by
     their shares. Its leases have shown a `rate` of at least this many hashes a second.
@@ -61,9 +103,14 @@ class Trial(msgspec.Struct, eq=False):
         """The stage that it must pass next for this job, as one of `STAGES`; 0 if there is none."""
         if self.stage == len(STAGES):
             return 0
-        likely, due = min(job.total, job.proof_work), STAGES[self.stage]
+        likely, due = job.likely_work, STAGES[self.stage]
         work = self.nonces + likely if likely >= TINY_JOB_NONCES else 1
         return due if work >= due else 0
+
+    @property
+    def tried(self) -> int:
+        """The latest stage that it has passed, as one of `STAGES`; 0 for none, and for the last."""
+        return STAGES[self.stage - 1] if 0 < self.stage < len(STAGES) else 0
 
     def leases_left(self, slots: int, cheats: int) -> int:
         """How many more leases of this stage must pass, at a pool that has caught `cheats`.
