@@ -25,12 +25,12 @@ SourceFileLoader.exec_module = load_with_fault
 """It hides 8573337, the answer for "Alice pays Bob 44"."""
 
 
-def faulty_miner(network, scanner, engine="threads --threads 1"):
+def faulty_miner(network, scanner, engine="--engine threads --threads 1"):
     """Its worker processes have the fault too."""
     module = {"GpuScanner": "gpus", "ScryptScanner": "scrypt.scanner"}.get(scanner, "cpu.scanners")
     (network.folder / "sitecustomize.py").write_text(FAULT.format(module=module, scanner=scanner))
     # With `--engine`, it starts a new interpreter.
-    options = "--json", "--name", "faulty", "--engine", *engine.split()
+    options = "--json", "--name", "faulty", *engine.split()
     return network.start("miner", network.address, *options, PYTHONPATH=str(network.folder))
 
 
@@ -47,7 +47,7 @@ def test_a_fault_in_generated_code_spoils_no_answer(network, scanner, engine):
     if "dask" in engine:
         pytest.importorskip("distributed")
     pool = network.pool("--verbose")
-    faulty_miner(network, scanner, engine)
+    faulty_miner(network, scanner, f"--engine {engine}")
     pool.wait_for("miner joined", miner="faulty")
     for number in range(10 * (scanner == "KernelScanner")):  # These jobs need no kernel.
         tiny = network.submit(f"tiny {number}", 99)
@@ -59,12 +59,12 @@ def test_a_fault_in_generated_code_spoils_no_answer(network, scanner, engine):
     assert {fact["miner"] for fact in pool.has_seen("cheated")} == {"faulty"}
 
 
-@pytest.mark.parametrize("engine", ["gpu --device 1", "threads --threads 1 --device 1"])
+@pytest.mark.parametrize("engine", ["--engine gpu", "--threads 1"])
 def test_a_miner_continues_without_a_gpu_that_fails_its_trial(network, engine):
     if not has_gpu():
         lacks("gpu", "there is no GPU here")
     pool = network.pool()
-    miner = faulty_miner(network, "GpuScanner", engine)
+    miner = faulty_miner(network, "GpuScanner", f"{engine} --device 1")
     assert answer_of(network.submit("Alice pays Bob 44", 9_999_999)).nonce == 8573337
     miner.wait_for_complaint("it has missed the share")
     assert not pool.has_seen("cheated")

@@ -375,6 +375,18 @@ def test_a_pool_without_a_trial_is_found_by_an_answer(monkeypatch):
     )
 
 
+def test_a_pool_without_a_trial_for_slow_functions_is_found_by_an_answer(monkeypatch):
+    def only_fast(queue, miner, job, trial_due=AuditQueue.trial_due):
+        return 0 if job.is_slow else trial_due(queue, miner, job)
+
+    monkeypatch.setattr(scenario, "CHEATS", ("skips", "withholds"))
+    monkeypatch.setattr(scenario, "TRUSTING_PART", 1.0)
+    seeds = 40, 88, 110, 133, 137  # About one seed in twenty notices it.
+    assert not first_error(HashesScenario, seeds)
+    monkeypatch.setattr(AuditQueue, "trial_due", only_fast)
+    assert ", but the answer is " in first_error(HashesScenario, seeds)
+
+
 @pytest.mark.parametrize(
     ("kind", "seed"),
     [
@@ -382,7 +394,8 @@ def test_a_pool_without_a_trial_is_found_by_an_answer(monkeypatch):
         (HashesScenario, 1070),
         (HashesScenario, 1169),
         (HashesScenario, 552193269),
-        pytest.param(RelayScenario, 453, marks=pytest.mark.timeout(600)),  # Over a simulated hour.
+        (RelayScenario, 453),
+        (RelayScenario, 749253551),
     ],
 )
 @pytest.mark.parametrize("has_trial", [True, False])

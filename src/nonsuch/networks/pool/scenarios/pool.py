@@ -110,8 +110,8 @@ NODE_SEEDS = 10
 FAIR_PART = 0.45
 FAIR_SECONDS = 60.0
 """The least part that the second of two users gets, on a good network without liars, of the work
-that all miners can do in this time. That work takes longer if they wait for audits. With relays it
-is as many times more as their leases are longer."""
+that all miners and their auditors can do in this time. With relays it is as many times more as
+their leases are longer."""
 
 SHARED_PART = 0.25
 GREEDY_JOBS = (3, 20, 200)
@@ -235,6 +235,15 @@ def _case_of(
     form, client = PuzzleForm.of(puzzle), f"client-{name}"
     submit = Submit(f"job-{client}", form, nonces[0], nonces[-1], data, count)
     return _Case(client, submit, answer, ranks=ranks)
+
+
+def _rate_with_audits(pool: Pool, job: Job) -> float:
+    """If each shard is audited, a miner gets no more nonces than its auditors can repeat."""
+    rate = 0.0
+    for miner in pool.miners.by_peer.values():
+        audited = pool.audit_queue.nonces_max(miner, job) / pool.settings.shard_seconds
+        rate += min(miner.speed.measured_rate, audited * miner.speed.slots)
+    return rate
 
 
 class PoolScenario(FaultScenario[PoolStory]):
@@ -391,7 +400,8 @@ class PoolScenario(FaultScenario[PoolStory]):
         world.run(world.seconds + 1.0)
         pool, hashes = world.core_of("pool", Pool), Counter[str]()
         world.run_until(lambda: pool.miners.rate_of("").rate > 0, STILL_SECONDS)  # After trials.
-        work = pool.miners.rate_of("").rate * FAIR_SECONDS * (SHARDS_A_LEASE if has_relays else 1)
+        rate = _rate_with_audits(pool, pool.jobs["modest"])
+        work = rate * FAIR_SECONDS * (SHARDS_A_LEASE if has_relays else 1)
         before = {job: job.tried for job in pool.jobs.values()}
         while hashes.total() <= work:  # `bound_waits` ends this loop if the jobs stand still.
             world.run(world.seconds + 1.0)
