@@ -427,7 +427,12 @@ class Miner(Caller):
         self._searches[task.number] = task
         task.set_position(len(self._searches), self._capacity.slots, self.now)
         self.do(Search(task.number, task.puzzle, nonces, task.goal, task.is_express))
-        self.emit(facts.ShardTaken(task.lease.job, nonces.start, nonces.stop))
+        self._report_work(facts.ShardTaken(task.lease.job, nonces.start, nonces.stop))
+
+    def _report_work(self, fact: facts.ShardTaken | facts.Worked) -> None:
+        """The cheap hashes of a trial would show a rate that is a thousand times too high."""
+        if not fact.job.startswith(facts.TRIAL_JOB):
+            self.emit(fact)
 
     def _remove_lease(self, task: HeldLease) -> None:
         del self._tasks[task.lease.lease]
@@ -457,7 +462,7 @@ class Miner(Caller):
         # Start the next search first: idle processors cost more than a late message.
         self._start_waiting_searches()
         self.link.send(messages.Result(lease.lease, event.stop, event.nonces))
-        self.emit(facts.Worked(lease.job, lease.start, event.stop, self.now - task.began))
+        self._report_work(facts.Worked(lease.job, lease.start, event.stop, self.now - task.began))
 
     def _send_beat(self) -> None:
         hashes = sum(task.hashes for task in self._searches.values() if not task.is_express)

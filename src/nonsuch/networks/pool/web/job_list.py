@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from itertools import islice
 
+from nonsuch.networks.pool.facts import TRIAL_JOB
 from nonsuch.networks.pool.web import rows
 from nonsuch.networks.pool.web.job import DONE_RANGES_MAX, WatchedJob
 from nonsuch.networks.pool.web.shard_map import SPANS_MAX
@@ -50,7 +51,7 @@ class JobList:
 
     def get(self, name: str) -> WatchedJob:
         """The job with this id, created if necessary. If it has a row, that counts as changed."""
-        if name in self._gone:
+        if name in self._gone or name.startswith(TRIAL_JOB):
             return WatchedJob(rows.Job(name, state="ended"), self.shards)
         job = self.listed.get(name) or self._unlisted.get(name)
         if job is None:
@@ -64,14 +65,14 @@ class JobList:
         if self.get(name).over:
             if name in self.listed:
                 self._remove_row(name)
-            del self._gone[name]
+            self._gone.pop(name, None)
         return self.get(name)
 
     def end(self, job: WatchedJob, state: rows.JobState, at: float) -> None:
         """End a job. Its row is then free for the oldest open job that has none."""
         name = job.row.job
         job.end(state, at)
-        if name in self._gone:
+        if name in self._gone or name.startswith(TRIAL_JOB):
             return
         if self._unlisted.pop(name, None):
             self._add_row(job)
