@@ -213,9 +213,9 @@ def test_the_log_says_why_no_card_joins_a_job(opened, monkeypatch, caplog):
 @pytest.mark.usefixtures("opened")
 def test_a_miner_logs_the_cards_that_join_unasked(tmp_path):
     with contextlib.closing(Network(tmp_path)) as network:
-        network.pool()
-        miner = network.start("miner", network.address, "--json")
-        network.submit("hello", 10**13)
+        network.pool(before=["env"])  # Only a new interpreter imports the model.
+        miner = network.start("miner", network.address, "--json", before=["env"])
+        network.start("submit", network.address, "hello", "--upto", "1e13", before=["env"])
         for number in 1, 2:
             miner.wait_for("gpu opened", number=number, name="Radeon 7900")
 
