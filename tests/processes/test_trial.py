@@ -29,9 +29,12 @@ def faulty_miner(network, scanner, engine="--engine threads --threads 1"):
     """Its worker processes have the fault too."""
     module = {"GpuScanner": "gpus", "ScryptScanner": "scrypt.scanner"}.get(scanner, "cpu.scanners")
     (network.folder / "sitecustomize.py").write_text(FAULT.format(module=module, scanner=scanner))
-    # With `--engine`, it starts a new interpreter.
+    # With `--engine` or `before`, it starts a new interpreter.
+    before = () if "--engine" in engine else ("env",)
     options = "--json", "--name", "faulty", *engine.split()
-    return network.start("miner", network.address, *options, PYTHONPATH=str(network.folder))
+    return network.start(
+        "miner", network.address, *options, before=before, PYTHONPATH=str(network.folder)
+    )
 
 
 @pytest.mark.parametrize(

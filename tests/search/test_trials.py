@@ -53,12 +53,11 @@ def test_a_chosen_gpu_searches_from_the_stage_on_that_has_tried_it(gpu, work, co
 
 
 def test_a_gpu_that_joins_unasked_waits_for_the_last_stage(gpu, monkeypatch):  # noqa: F811
-    asked = []
-    monkeypatch.setattr(choice, "unasked_gpus", lambda: asked.append(1) or gpus_of("1"))
-    assert used_gpus(TrialShares(LIMIT, None, 2**20)) == 0
-    assert used_gpus(TriedShares(LIMIT, None, 2**20), NONCES) == 0
-    assert not asked
-    assert used_gpus(TrialShares(LIMIT, None, 2**28)) == 1
+    monkeypatch.setattr(choice, "unasked_gpus", lambda: gpus_of("1"))
+    for options in {}, {"threads": 1, "gpus": gpus_of("1")}:  # The second is a default miner.
+        assert used_gpus(TrialShares(LIMIT, None, 2**20), **options) == 0
+        assert used_gpus(TriedShares(LIMIT, None, 2**20), NONCES, **options) == 0
+        assert used_gpus(TrialShares(LIMIT, None, 2**28), **options) == 1
 
 
 @pytest.mark.parametrize(

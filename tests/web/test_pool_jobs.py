@@ -83,6 +83,14 @@ def test_the_job_with_which_a_node_tests_the_pool_is_not_shown() -> None:
     assert (story.table("jobs", Job), story.told) == ({}, [])
 
 
+def test_the_job_of_a_miners_trial_has_no_row() -> None:
+    story, job = Story("pool"), facts.TRIAL_JOB + "1"
+    story.tells("pool", facts.AuditFailed("miner-1", "the pool", job, 0, 256, 3))
+    story.tells("pool", facts.LeaseLost("miner-1", "cheated", job, 0, 256))
+    assert story.table("jobs", Job) == {}
+    assert "miner-1 had left out 3 shares" in str(story.told)
+
+
 def test_a_paused_job_has_no_speed_and_its_released_shard_is_not_lost() -> None:
     story = Story("pool")
     story.tells("pool", accepted(owner="ada", priority=2))

@@ -107,8 +107,8 @@ class ScannerChoice:
         may_have_kernel = work >= FIRST_KERNEL_WORTH_NONCES
         if stands_for or not may_have_kernel:
             kernel_worth_nonces = 1 if may_have_kernel else NONCE_COUNT_MAX + 1
-        if gpus is None and threads is None and work >= CALIBRATION_WORTH_NONCES:
-            gpus = unasked_gpus()
+        if gpus is unasked_gpus() or (gpus is None and threads is None):
+            gpus = unasked_gpus() if work >= CALIBRATION_WORTH_NONCES else None
         if threads == 0 and (stands_for or not may_have_kernel):
             threads = None
         self._nonces = max(self._stop - self._start, GENERAL_WORTH_NONCES * stands_for)

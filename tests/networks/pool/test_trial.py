@@ -10,6 +10,7 @@ from nonsuch.networks.pool.messages import (
     PUZZLE_VERSION,
     Capacity,
     Decline,
+    Ended,
     Express,
     Hello,
     Lease,
@@ -340,6 +341,12 @@ def test_a_miner_that_declines_such_a_trial_declines_its_job():
         miner.says(Decline(lease.job, "function"))
     assert (len(miner.of(Lease)), table.pool.leases) == (6, {})
     assert table.statistics.jobs_described[0].why == "miners lack its hash function, scrypt"
+
+
+def test_no_client_can_give_its_job_the_id_of_such_a_trial():
+    client = Table().client()
+    client.says(submit(100, job=facts.TRIAL_JOB + "hidden"))
+    assert "are the pool's own: choose another" in client.of(Ended)[-1].reason
 
 
 def test_the_first_job_behind_a_distant_relay_takes_hardly_longer_than_without_it():

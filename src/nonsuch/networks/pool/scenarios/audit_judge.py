@@ -8,6 +8,7 @@ from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import Hello, Lease, Welcome
 from nonsuch.scenarios.base import Broken
 from nonsuch.work.ranges import RangeSet
+from nonsuch.work.shares import SHARES_EXPECTED
 
 
 class AuditJudge:
@@ -39,7 +40,9 @@ class AuditJudge:
             # LiteMiner's wire has no `life`, so the pool cannot know such a miner again.
             life = self._lives.get(receiver, 0) if message.share_bits else message.lease
             self._leases[message.job][message] = life
-            self._unconfirmed.get(receiver, []).append(message)
+            # The pool hashes all nonces of the shortest leases of a trial itself.
+            if not (message.stands_for and message.count <= SHARES_EXPECTED):
+                self._unconfirmed.get(receiver, []).append(message)
 
     def hear(self, fact: object) -> None:
         """Take a fact of the pool. Raises `Broken` if a miner has audited its own shard."""

@@ -115,6 +115,9 @@ class ClientJobs:
         pool = self.pool
         if pool.settings.refuses_jobs:
             raise self.refusal(peer, submit, pool.settings.refuses_jobs)
+        if submit.job.startswith(facts.TRIAL_JOB):
+            reason = f"ids that begin with {facts.TRIAL_JOB!r} are the pool's own: choose another"
+            raise self.refusal(peer, submit, reason)
         opened = _job_opened_record(peer, submit)
         self._refuse_if_set_aside(peer, submit)
         existing = pool.jobs.get(submit.job) or self.finished.kept.get(submit.job)

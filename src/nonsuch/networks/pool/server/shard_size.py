@@ -195,7 +195,7 @@ class ShardSize:
             own = TRIAL_SECONDS * self._estimated_slot_rate(job, miner.speed) or shown
             fixed = self._settings.shard_nonces or COUNT_MAX
             # A short job must not wait for a slow miner to search enough nonces for all shares.
-            least = min(count, SHARES_EXPECTED)
+            least = min(count, SHARES_EXPECTED) if miner.speed.measured else SHARES_EXPECTED
             count = int(min(max(own, least), most, job.reach, fixed))
         elif count > most:
             count = _round_shard_size(most)

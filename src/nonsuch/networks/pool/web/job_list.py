@@ -65,14 +65,14 @@ class JobList:
         if self.get(name).over:
             if name in self.listed:
                 self._remove_row(name)
-            self._gone.pop(name, None)
+            del self._gone[name]
         return self.get(name)
 
     def end(self, job: WatchedJob, state: rows.JobState, at: float) -> None:
         """End a job. Its row is then free for the oldest open job that has none."""
         name = job.row.job
         job.end(state, at)
-        if name in self._gone or name.startswith(TRIAL_JOB):
+        if name in self._gone:
             return
         if self._unlisted.pop(name, None):
             self._add_row(job)
