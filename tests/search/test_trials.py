@@ -52,6 +52,12 @@ def test_a_chosen_gpu_searches_from_the_stage_on_that_has_tried_it(gpu, work, co
     assert used_gpus(TriedShares(LIMIT, None, work), NONCES, **options) == count
 
 
+def test_a_gpu_that_no_lease_of_the_trial_has_met_stays_out(gpu):  # noqa: F811
+    options = {"threads": 0, "gpus": CodeLoader(lambda _key: (faulty(gpu, "new", bytes),))}
+    assert used_gpus(TriedShares(LIMIT, None, 2**28), NONCES, **options) == 0
+    assert used_gpus(Shares(LIMIT), NONCES, **options) == 1  # as with `--audit 0`
+
+
 def test_a_gpu_that_joins_unasked_waits_for_the_last_stage(gpu, monkeypatch):  # noqa: F811
     monkeypatch.setattr(choice, "unasked_gpus", lambda: gpus_of("1"))
     for options in {}, {"threads": 1, "gpus": gpus_of("1")}:  # The second is a default miner.

@@ -128,6 +128,7 @@ class ScannerChoice:
         )
         self._gpu_algorithm = gpu_algorithm(puzzle)
         self._gpus = gpus if may_have_kernel else None
+        self._needs_trial = tried > 0
         wanted = self._wanted_threads(threads)
         if self._gpu_algorithm is None:
             self._gpus = None
@@ -182,7 +183,8 @@ class ScannerChoice:
         """The GPUs that can search now, or as soon as they have code."""
         gpus = None if self._gpus is None else self._gpus.get(None)
         algorithm = self._gpu_algorithm
-        return tuple(gpu for gpu in gpus if gpu.serves(algorithm)) if gpus and algorithm else ()
+        able = (gpu for gpu in gpus or () if algorithm and gpu.serves(algorithm))
+        return tuple(gpu for gpu in able if algorithm in gpu.tried or not self._needs_trial)
 
     def _general_code(self) -> GeneralCode | None:
         """The code for all puzzles of this one's function, if it is in memory."""

@@ -91,6 +91,8 @@ class Gpu(ScannerKind):
         self.card, self.number, self.name = card, number, card_label(number, card)
         self.failure = ""
         """Why it is left out; empty if it is not."""
+        self.tried: set[Algorithm | None] = set()
+        """The functions of which it has searched a lease in a pool's trial."""
         self._programs: CodeLoader[tuple[Layout, str], Program] = CodeLoader(
             self._compile_and_check, CODE_WORTH_NONCES, is_daemon=True
         )

@@ -70,7 +70,10 @@ class TrialShares(Shares):
 
 @dataclass(frozen=True, slots=True)
 class TriedShares(Shares):
-    """`Shares`, found without code and GPUs that only more than `tried` nonces would use."""
+    """`Shares`, found without code and GPUs that only more than `tried` nonces would use.
+
+    Nor does a GPU search that has not searched `TrialShares` of this hash function.
+    """
 
     tried: int = 1
 

@@ -307,7 +307,7 @@ def test_a_miner_on_trial_gets_no_copy_of_a_long_shard():
     assert (slow.lease.count > 7500, newcomer.of(Lease)) == (True, [])
 
 
-@pytest.mark.parametrize(("last", "tried"), [(10**5, 1), (2**20, 2**20), (2**28, 0)])
+@pytest.mark.parametrize(("last", "tried"), [(10**5, 1), (2**20, 2**20), (2**28, 2**28)])
 def test_each_later_lease_says_for_how_much_work_the_code_was_tried(last, tried):
     table, _, miner = on_trial(last)
     leases_of_trial(table, miner)

@@ -109,8 +109,8 @@ class Trial(msgspec.Struct, eq=False):
 
     @property
     def tried(self) -> int:
-        """The latest stage that it has passed, as one of `STAGES`; 0 for none, and for the last."""
-        return STAGES[self.stage - 1] if 0 < self.stage < len(STAGES) else 0
+        """The latest stage that it has passed, as one of `STAGES`; 0 if there is none."""
+        return STAGES[self.stage - 1] if self.stage else 0
 
     def leases_left(self, slots: int, cheats: int) -> int:
         """How many more leases of this stage must pass, at a pool that has caught `cheats`.
