@@ -136,6 +136,18 @@ def test_nor_does_it_with_a_slow_function(defect, above):
     assert (stage.wrong_answers(nonces=1000), stage.caught) == (0, {"faulty"})
 
 
+def test_the_cheap_hashes_of_a_trial_show_in_no_rate():
+    stage = Stage(puzzle=SCRYPT)
+    stage.add("relay", is_relay=True)
+    for number in range(4):
+        stage.add(f"miner-{number}", above="relay" if number % 2 else "pool")
+        stage.answer(0, 10 * number**4)
+        for pool in map(stage.world.core, ("pool", "relay")):
+            assert {*pool.statistics(stage.world.seconds).rates} <= {SCRYPT.hash}
+    worked = [fact for _, _, fact in stage.world.facts if isinstance(fact, facts.Worked)]
+    assert 0 < max(fact.stop for fact in worked) < 1000
+
+
 @pytest.mark.parametrize(
     ("puzzle", "nonces"), [(PUZZLE, 6000), (SCRYPT, 1000)], ids=["fast", "slow"]
 )
@@ -330,6 +342,9 @@ def test_a_slow_function_is_tried_with_cheap_parameters(last, stages, nonce):
 def test_a_miner_that_leaves_in_such_a_trial_leaves_nothing_behind():
     table, _, miner = on_trial(100, puzzle=SCRYPT)
     miner.works()
+    table.searches_itself()
+    miner.works()
+    assert miner.leases
     miner.leaves()
     table.searches_itself()
     assert ([*table.pool.jobs], table.pool.audited, table.pool.leases) == (["job"], {}, {})
@@ -339,7 +354,8 @@ def test_a_miner_that_declines_such_a_trial_declines_its_job():
     table, _, miner = on_trial(100, puzzle=SCRYPT)
     for lease in miner.of(Lease):
         miner.says(Decline(lease.job, "function"))
-    assert (len(miner.of(Lease)), table.pool.leases) == (6, {})
+    assert (len(miner.of(Lease)), table.pool.leases) == (1, {})
+    assert table.told(facts.LeaseLost)[0].job.startswith("(trial) job ")
     assert table.statistics.jobs_described[0].why == "miners lack its hash function, scrypt"
 
 

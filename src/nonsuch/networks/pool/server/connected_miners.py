@@ -305,7 +305,7 @@ class ConnectedMiners:
         self.measure_lag(lease, now, count)
         if miner.state == "overdue":
             miner.state = "ready"
-        if lease.stands_for and lease.expected_seconds < 2 * TRIAL_SECONDS:
+        if lease.job.is_trial or (lease.stands_for and lease.expected_seconds < 2 * TRIAL_SECONDS):
             # Its time is that of the line, or of a compiler.
             trial = miner.standing.trial_of(lease.job)
             trial.rate = max(trial.rate, count / max(TRIAL_SECONDS, now - lease.since))

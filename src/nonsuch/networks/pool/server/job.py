@@ -22,6 +22,7 @@ from itertools import compress
 
 import msgspec
 
+from nonsuch.networks.pool.facts import TRIAL_JOB
 from nonsuch.networks.pool.messages import target_of, version_for
 from nonsuch.networks.pool.records import JobOpened, Record
 from nonsuch.networks.pool.settings import hash_seconds
@@ -147,6 +148,11 @@ class Job:
         thousands of jobs, so the pool keeps nothing afterwards.
         """
         return bool(self.flow)
+
+    @property
+    def is_trial(self) -> bool:
+        """Whether it only tests a miner with cheap hashes, here or at a pool above this relay."""
+        return self.id.startswith(TRIAL_JOB)
 
     # The answer.
 

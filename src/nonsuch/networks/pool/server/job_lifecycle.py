@@ -64,6 +64,9 @@ OVERDUE_FACTOR = 10.0
 JOB_ID_BYTES = 16
 """Random bytes in the id of a job that the pool makes itself, so that no other job has the same."""
 
+ID_SHOWN_MAX = 64
+"""Characters of a job's id in the id of its trial, so that logs name the job."""
+
 
 class JobLifecycle(Server[PoolSession]):
     """The open `jobs` and `leases` of a pool. `number` is that of the latest lease.
@@ -179,7 +182,8 @@ class JobLifecycle(Server[PoolSession]):
         """Lease a `TrialJob` in place of a shard of this job, if the miner needs one."""
         if not (job.is_slow and self.audit_queue.trial_due(miner, job)):
             return False
-        trial = TrialJob(job, facts.TRIAL_JOB + self.new_job_id(), self.now)
+        name = f"{facts.TRIAL_JOB}{job.id[:ID_SHOWN_MAX]} {self.new_job_id()}"
+        trial = TrialJob(job, name, self.now)
         self.open_job(trial)
         shard = self._allocate_shard(trial, trial.total, miner)
         self._send_lease(trial, shard, miner, is_express=is_express)
@@ -195,8 +199,10 @@ class JobLifecycle(Server[PoolSession]):
         if not self.audit_queue.trial_due(miner, job):
             return False
         held = sum(lease.stands_for > 0 for lease in miner.leases.values())
-        left = miner.standing.trial_of(job).leases_left(miner.speed.slots, self.counts["cheats"])
-        return held >= max(1, left)
+        trial = miner.standing.trial_of(job)
+        if job.is_slow and not trial.nonces:  # It may lack the function, and would decline each.
+            return held > 0
+        return held >= max(1, trial.leases_left(miner.speed.slots, self.counts["cheats"]))
 
     def is_too_far(self, miner: MinerRecord, job: Job) -> bool:
         """Whether the job should do without it. An old job takes all: near miners may pretend."""

@@ -51,7 +51,7 @@ class JobList:
 
     def get(self, name: str) -> WatchedJob:
         """The job with this id, created if necessary. If it has a row, that counts as changed."""
-        if name in self._gone or name.startswith(TRIAL_JOB):
+        if self._has_no_row(name):
             return WatchedJob(rows.Job(name, state="ended"), self.shards)
         job = self.listed.get(name) or self._unlisted.get(name)
         if job is None:
@@ -59,6 +59,9 @@ class JobList:
             self._show_next_hidden_job()
         self.table.touch(name)
         return job
+
+    def _has_no_row(self, name: str) -> bool:
+        return name in self._gone or name.startswith(TRIAL_JOB)
 
     def get_open(self, name: str) -> WatchedJob:
         """Like `get`, but an ended job is replaced: a client may submit its id again."""
@@ -72,7 +75,7 @@ class JobList:
         """End a job. Its row is then free for the oldest open job that has none."""
         name = job.row.job
         job.end(state, at)
-        if name in self._gone:
+        if self._has_no_row(name):
             return
         if self._unlisted.pop(name, None):
             self._add_row(job)
