@@ -386,7 +386,9 @@ class JobLifecycle(Server[PoolSession]):
         # The grace follows the measured rate, so that a slow honest miner has enough time.
         seconds = max(lease.expected_seconds, self.settings.shard_seconds, seconds_min(lease.job))
         grace = (OVERDUE_FACTOR - 1) * seconds + self.patience_seconds(lease.miner)
-        return self.now > max(lease.deadline, self.resumed_at) + grace
+        # An audit gets no copy, so a low rate that its miner claims gives it no more time.
+        deadline = min(lease.deadline, lease.since + seconds) if lease.is_audit else lease.deadline
+        return self.now > max(deadline, self.resumed_at) + grace
 
     def ignore_late(self, miner: MinerRecord, number: int) -> bool:
         """Ignore the result of a lease that has ended. Returns whether the miner owed one."""

@@ -110,8 +110,9 @@ class LeaseRecord(msgspec.Struct, eq=False):
 
     @property
     def deadline(self) -> float:
-        """When its result should be here. Each test of "too slow" begins with this time."""
-        return self.since + self.expected_seconds + self.miner.speed.lag_seconds
+        """When its result should be here, by its miner's latest rate; after that it is too slow."""
+        speed = self.miner.speed
+        return self.since + speed.slot_seconds(self.job, self.shard.count) + speed.lag_seconds
 
     def count_tried(self, count: int) -> None:
         """Note that `count` nonces are tried. For the job, copies and audits count as 0."""
@@ -598,5 +599,5 @@ class MinerRecord(msgspec.Struct, eq=False):
         deadline, since = lease.deadline, lease.since
         if lease.began_at is None:
             oldest = next(iter(self.leases.values()))
-            deadline, since = oldest.deadline + lease.expected_seconds, oldest.since
+            deadline, since = oldest.deadline + (deadline - since), oldest.since
         return deadline - now if now < deadline else now - since
