@@ -188,7 +188,7 @@ def test_a_short_job_does_not_wait_for_the_trial_of_a_slow_miner(seed):
     check_further_miner(seed)
 
 
-def test_a_slow_miner_beside_a_fast_one_is_not_taken_for_a_distant_one():
+def test_a_miner_that_only_seems_farther_than_the_others_is_measured_again():
     check_further_miner(8916)
 
 

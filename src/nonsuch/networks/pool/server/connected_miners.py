@@ -325,9 +325,9 @@ class ConnectedMiners:
         if lease.began_at != lease.leased_at:
             return
         job, speed = lease.job, lease.miner.speed
-        # A slow line also lowers the measured rate, so its hint counts too, or else the usual rate.
-        hint = 0.0 if job.function else speed.hint / max(1, speed.slots)
-        rate = max(speed.rate_for(job), hint or self.rate_of(job.function).usual_rate)
+        # A slow line also lowers the measured rate, so the highest known one counts.
+        rate = max(speed.rate_for(job), self.rate_of(job.function).usual_rate)
+        rate = rate if job.function else max(rate, speed.hint / max(1, speed.slots))
         seconds = (count or lease.stop - lease.start) / rate if rate else math.inf
         lag = now - lease.leased_at - seconds
         if seconds < SMALL_SECONDS:

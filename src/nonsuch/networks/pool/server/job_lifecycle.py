@@ -163,7 +163,7 @@ class JobLifecycle(Server[PoolSession]):
         job_queue = self.job_queue
         job = job_queue.next_job(miner)
         if job is not None and self.is_too_far(miner, job):
-            self._ping(miner, job)
+            self.ping(miner, job)
             others = job_queue.other_jobs(miner)
             job = next((other for other in others if not self.is_too_far(miner, other)), None)
         if job is None or self.has_whole_trial(miner, job):
@@ -210,13 +210,13 @@ class JobLifecycle(Server[PoolSession]):
         is_young = self.now - job.began_at < OVERDUE_FACTOR * distance
         return is_young and distance > self.job_queue.distance_max(job, miner.speed)
 
-    def _ping(self, miner: MinerRecord, job: Job) -> None:
+    def ping(self, miner: MinerRecord, job: Job) -> None:
         """Measure an idle miner's lag again, or one pause would keep it from all short jobs.
 
         It gets a lease of one nonce for which no job waits. Every miner answers that.
         """
         is_due = self.now > miner.ping[1] + OVERDUE_FACTOR * miner.speed.distance
-        if is_due and miner.evidence and not miner.leases:
+        if is_due and miner.evidence and not miner.leases and miner.can_search(job):
             number = self.number = self.number + 1
             miner.ping = number, self.now + miner.speed.slot_seconds(job, 1)
             puzzle = job.opened.puzzle if miner.note_puzzle(job, number, self.now) else None

@@ -90,8 +90,11 @@ class Scheduler:
         # LiteMiner's miners can do nothing else.
         blind = job_queue.versions[0] or audit_queue.waiting
         idle = chain(miners.idle.values(), miners.idle_blind.values() if blind else ())
+        job = next(iter(job_queue.queue), None)
         for miner in nearest_first(islice(idle, SERVED_AT_ONCE + MISSES_MAX)):
             if not job_queue.queue and not audit_queue.waiting:
+                if job and miner.speed.distance:  # It may only seem farther than those with work.
+                    pool.ping(miner, job)
                 break
             leases = self.refill(miner)
             sent += leases
