@@ -14,8 +14,8 @@ must hold:
 * nothing in the pool refers to a job that has ended.
 
 Liars that lie from their start fail their trial, however often they return, so they spoil no
-answer. Other liars begin later, or use LiteMiner's wire. If only some shards are audited,
- an answer beside these must be valid, but need not be the best.
+answer. Other liars begin later, or use LiteMiner's wire. If only some shards are audited, an answer
+beside these must be valid, but need not be the best.
 
 Some runs have a node with `--pool` from the start. Some then get endless jobs of the node's user,
 of which not all miners can search all, and a job of a few nonces. Each endless job must advance,

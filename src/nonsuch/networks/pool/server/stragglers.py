@@ -5,9 +5,8 @@ shard well before the holder. It takes over an audit in the same way. Only a few
 leases are compared.
 
 A lease is *late* if it is far beyond its `deadline`, or if its job has made no progress for that
-time. The next miner with a measured rate gets a copy of it, busy or not. So no
-job waits for a miner that never answers. An express lease is late much sooner, and its copy is an
-express lease too.
+time. The next miner with a measured rate gets a copy of it, busy or not. So no job waits for a
+miner that never answers. An express lease is late much sooner, and its copy is one too.
 """
 
 from __future__ import annotations

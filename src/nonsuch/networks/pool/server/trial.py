@@ -65,13 +65,10 @@ class TrialJob(Job):
 
     def __init__(self, slow: Job, name: str, now: float) -> None:
         puzzle, last = slow.puzzle, FAST_NONCE_MIN + CHEAP_NONCES - 1
-        nonce, cheap = (
-            puzzle.nonce if last < puzzle.nonce.count else Decimal(),
-            puzzle.function.cheap,
-        )
-        form = PuzzleForm.of(
-            replace(puzzle, prefix=name.encode(), nonce=nonce, suffix=b"", hash=cheap)
-        )
+        if last >= puzzle.nonce.count:
+            puzzle = replace(puzzle, nonce=Decimal())
+        puzzle = replace(puzzle, prefix=name.encode(), suffix=b"", hash=puzzle.function.cheap)
+        form = PuzzleForm.of(puzzle)
         super().__init__(JobOpened(name, form, FAST_NONCE_MIN, last, None, stays=False), now)
         self.slow_id, self._likely_work = slow.id, slow.likely_work
         self.user, self.flow, self.trial_kind = slow.user, slow.flow, slow.trial_kind
