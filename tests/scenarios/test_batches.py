@@ -65,4 +65,4 @@ def forget_at_the_end(self, ending, end_job=JobTracker._end_job):
 def test_the_scenario_finds_a_mistake(monkeypatch, kind, name, mistake, finding):
     monkeypatch.setattr(kind, name, mistake)
     with pytest.raises(Broken, match=finding):
-        run(range(40))
+        run([*range(40), 61, 71])  # Few seeds notice the third mistake.

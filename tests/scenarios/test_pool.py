@@ -79,7 +79,7 @@ def test_nor_does_a_pair_of_faults(case):
 
 
 def test_in_the_seed_of_the_manual_the_pool_continues_a_job_from_its_journal():
-    story = "\n".join(incident.text for incident in report(PoolScenario, 5).incidents)
+    story = "\n".join(incident.text for incident in report(PoolScenario, 9).incidents)
     assert "pool crashes during a write" in story
     crash = r"pool crashes .*while it has a job at \d+%.*\n"
     assert re.search(crash + r"the pool's journal has job-client-0, and [1-9]", story)

@@ -90,13 +90,13 @@ class Scheduler:
         # LiteMiner's miners can do nothing else.
         blind = job_queue.versions[0] or audit_queue.waiting
         idle = chain(miners.idle.values(), miners.idle_blind.values() if blind else ())
-        job = next(iter(job_queue.queue), None)
+        job, distance = next(iter(job_queue.queue), None), 0.0
         for miner in nearest_first(islice(idle, SERVED_AT_ONCE + MISSES_MAX)):
             if not job_queue.queue and not audit_queue.waiting:
-                if job and miner.speed.distance:  # It may only seem farther than those with work.
+                if job and distance:  # A distant miner has the work, and this one may be nearer.
                     pool.ping(miner, job)
                 break
-            leases = self.refill(miner)
+            leases, distance = self.refill(miner), miner.speed.distance
             sent += leases
             if not leases:
                 misses += 1
