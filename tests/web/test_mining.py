@@ -11,6 +11,7 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.server import trial
 from nonsuch.networks.pool.web.browser_miners import PoolMining
 from nonsuch.web.access_settings import Access
 from nonsuch.web.feed import Feed
@@ -270,7 +271,8 @@ async def test_a_page_declines_even_a_small_job_whose_function_it_lacks(
     await page.open()
     answer = asyncio.ensure_future(pool.answer(10, function=function))
     lost = await pool.told(facts.LeaseLost)
-    assert (lost.cause, lost.start, answer.done()) == ("declined", 0, False)
+    start = trial.FAST_NONCE_MIN if function == "scrypt" else 0  # It declines the job's trial.
+    assert (lost.cause, lost.start, answer.done()) == ("declined", start, False)
     answer.cancel()
 
 

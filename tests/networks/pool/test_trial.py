@@ -354,9 +354,20 @@ def test_a_miner_that_declines_such_a_trial_declines_its_job():
     table, _, miner = on_trial(100, puzzle=SCRYPT)
     for lease in miner.of(Lease):
         miner.says(Decline(lease.job, "function"))
-    assert (len(miner.of(Lease)), table.pool.leases) == (1, {})
+    assert (len(miner.of(Lease)), table.pool.leases) == (2, {})  # The second one is a ping.
     assert table.told(facts.LeaseLost)[0].job.startswith("(trial) job ")
     assert table.statistics.jobs_described[0].why == "miners lack its hash function, scrypt"
+
+
+def test_such_a_miner_knows_the_job_that_it_cannot_search_until_that_ends():
+    stage = Stage(puzzle=SCRYPT)
+    page = Miner(Hello("miner"), stage.world.new_rng(), can_search=lambda *_: False)
+    stage.world.add("page", lambda: page, dials="pool")
+    client = stage.submit(0, 100)
+    stage.world.run(10)
+    assert [*page.declined] == ["job-1"]
+    stage.add("able")
+    assert stage.world.run_until(lambda: client.answer and not page.declined, 60)
 
 
 def test_no_client_can_give_its_job_the_id_of_such_a_trial():

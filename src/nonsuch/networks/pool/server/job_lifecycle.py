@@ -345,12 +345,13 @@ class JobLifecycle(Server[PoolSession]):
         job = self.jobs.get(decline.job) or self.audited.get(decline.job)
         if job is None or not self.miners.decline(miner, job):
             return False
-        wanted = self._job_behind(job)
-        self.miners.decline(miner, wanted)
-        if decline.cause != "code" or not wanted.cause:  # Users can mend the other causes.
-            wanted.cause = decline.cause
         leases = [lease for lease in miner.leases.values() if lease.job is job]
         self._revoke_and_requeue(leases, "declined")
+        if (wanted := self._job_behind(job)) is not job:
+            self.ping(miner, wanted)  # So the miner knows which open job it cannot search.
+            self.miners.decline(miner, wanted)
+        if decline.cause != "code" or not wanted.cause:  # Users can mend the other causes.
+            wanted.cause = decline.cause
         return bool(leases)
 
     def take_away(self, miner: MinerRecord, cause: str, reason: str) -> None:
