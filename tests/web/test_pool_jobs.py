@@ -85,6 +85,7 @@ def test_the_job_with_which_a_node_tests_the_pool_is_not_shown() -> None:
 
 def test_the_job_of_a_miners_trial_has_no_row() -> None:
     story, job = Story("pool"), facts.TRIAL_JOB + "1"
+    story.tells("pool", accepted(job))
     story.tells("pool", facts.RelayLeased(job, 0, 255, job, ""))
     story.tells("pool", facts.RelayReturned(job, ""))
     story.tells("pool", facts.AuditFailed("miner-1", "the pool", job, 0, 256, 3))

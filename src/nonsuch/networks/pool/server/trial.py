@@ -19,10 +19,12 @@ from dataclasses import replace
 
 import msgspec
 
+from nonsuch.networks.pool.facts import TRIAL_JOB
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.networks.pool.records import JobOpened
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.work.nonce import Decimal
+from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import SHARES_EXPECTED
 
 STAGES = (1, 2**20, 2**28)
@@ -84,6 +86,12 @@ class TrialJob(Job):
         return self._likely_work
 
 
+def is_trial_puzzle(puzzle: Puzzle) -> bool:
+    """Whether a `TrialJob` has made it. A relay gets only the puzzle of a lease."""
+    function = puzzle.function
+    return function.name == function.cheap and puzzle.prefix.startswith(TRIAL_JOB.encode())
+
+
 class Trial(msgspec.Struct, eq=False):
     """One miner's trial for one kind of puzzle, of which it has done the work of `nonces`.
 
@@ -106,7 +114,7 @@ class Trial(msgspec.Struct, eq=False):
 
     @property
     def tried(self) -> int:
-        """The latest stage that it has passed, as one of `STAGES`; 0 if there is none."""
+        """The latest stage that it has passed, as one of `STAGES`; 0 before the first."""
         return STAGES[self.stage - 1] if self.stage else 0
 
     def leases_left(self, slots: int, cheats: int) -> int:

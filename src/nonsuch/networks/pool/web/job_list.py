@@ -68,7 +68,7 @@ class JobList:
         if self.get(name).over:
             if name in self.listed:
                 self._remove_row(name)
-            del self._gone[name]
+            self._gone.pop(name, None)  # An earlier release may have stored the id of a trial.
         return self.get(name)
 
     def end(self, job: WatchedJob, state: rows.JobState, at: float) -> None:
