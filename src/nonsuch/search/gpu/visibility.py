@@ -18,6 +18,7 @@ NO_CARD = ("", "-1")
 
 def hiding_variable(maker: str, count: int) -> str | None:
     """A variable that may hide one of the `count` cards of this maker."""
+    # AMD's HIP reads NVIDIA's variable if its own is not set.
     hip = "HIP_VISIBLE_DEVICES" if "HIP_VISIBLE_DEVICES" in os.environ else CUDA_VARIABLE
     variables = {
         "NVIDIA": [CUDA_VARIABLE],
