@@ -97,7 +97,11 @@ from nonsuch.networks.pool.server.trial import KINDS_TRIED_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.submitting.client import MAPPED_MAX
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX, HELLO_BYTES_MAX, MINER_BYTES_MAX
-from nonsuch.networks.race.client_sessions import PAUSE_SECONDS, UNFINISHED_PAUSE_SECONDS
+from nonsuch.networks.race.client_sessions import (
+    LONG_PAUSE_SECONDS,
+    PAUSE_SECONDS,
+    UNFINISHED_PAUSE_SECONDS,
+)
 from nonsuch.networks.race.ledgers.ledger_file import LEDGER_BYTES_MAX, LOCK_SECONDS
 from nonsuch.networks.race.lookups import LOOKUP_SECONDS
 from nonsuch.networks.race.messages import LOOKUPS_MAX, RACES_MAX, TRANSACTION_BYTES_MAX
@@ -180,6 +184,7 @@ ROWS = {
         "Time for a transaction": RaceSettings.transaction_seconds,
         "Pause after a line": PAUSE_SECONDS,
         "Pause within a line": UNFINISHED_PAUSE_SECONDS,
+        "Pause in a long text": LONG_PAUSE_SECONDS,
         "Clients of a node": (RaceSettings.connections_max, "clients"),
         "Open races of a node": (RaceSettings.open_max, "races"),
         "Searches of a node": (SEARCHES_MAX, "searches"),

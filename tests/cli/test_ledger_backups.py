@@ -18,6 +18,15 @@ MANUAL = (Path(__file__).parents[2] / "docs" / "howto" / "backup.md").read_text(
 BACK_UP, RESTORE, ACCEPT_EDIT = (line for line in MANUAL.splitlines() if "sqlite3 -" in line)
 LEDGER, COPY = Path("ledger.sqlite"), Path("copy.sqlite")
 
+CRASHING_WRITER = """
+import os, sqlite3
+database = sqlite3.connect("ledger.sqlite", isolation_level=None)
+database.execute("PRAGMA cache_size=1")  # So the file changes before the commit.
+database.execute("BEGIN IMMEDIATE")
+database.executemany("INSERT INTO entries (body) VALUES (?)", [(b"x" * 3000,)] * 200)
+os._exit(0)
+"""
+
 
 @pytest.fixture(autouse=True)
 def _ledger(tmp_path, monkeypatch):
@@ -60,6 +69,14 @@ def test_a_backup_waits_for_a_commit_and_is_restored():
     assert succeeds(RESTORE)
     append(1)
     assert entry_count() == 501
+
+
+def test_a_backup_undoes_the_commit_of_a_writer_that_has_crashed():
+    subprocess.run([sys.executable, "-c", CRASHING_WRITER], check=True)
+    assert Path(f"{LEDGER}-journal").exists()
+    assert succeeds(BACK_UP)
+    assert succeeds(RESTORE)
+    assert entry_count() == 500
 
 
 @pytest.mark.parametrize("kept", [None, 0, 8192, -1000, -10])

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import random
 import shutil
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
 from collections import Counter
@@ -19,6 +21,7 @@ from typing import TypedDict
 
 import pytest
 
+from nonsuch.networks.race.ledgers import open_ledger
 from tests.cli.conftest import _run_process, run_here
 from tests.helpers.needs import lacks
 from tests.helpers.ports import free_port, free_ports
@@ -503,3 +506,51 @@ def test_a_ledger_in_sqlite_is_as_good(network: Network) -> None:
             entries = json.loads(shown.output)["entries"]
     (entry,) = entries
     check_entry(entry, zeros=2)
+
+
+def test_a_server_that_reads_as_the_labs_does_gets_the_text_of_send():
+    def serve():
+        with server.accept()[0] as client:
+            texts.append(client.recv(1024).decode().strip())
+            client.sendall(RECEIVED)
+
+    texts = []
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        (thread := threading.Thread(target=serve)).start()
+        assert run_here("race", "send", "caffè 1", str(server.getsockname()[1])).code == 0
+        thread.join()
+    assert texts == ["caffè 1"]
+
+
+CTRL_Z_UNDER_THE_LOCK = """
+import os, signal, sys
+from nonsuch.cli import main
+from nonsuch.networks.race.ledger_requests import ServedLedger
+
+def serve(*arguments, serve=ServedLedger.serve):
+    os.kill(os.getpid(), signal.SIGTSTP)
+    return serve(*arguments)
+
+ServedLedger.serve = serve
+main()
+"""
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no Ctrl-Z")
+@pytest.mark.parametrize("ledger", ["ledger.json", "sqlite:ledger.sqlite"])
+def test_ctrl_z_suspends_a_node_only_after_it_has_released_the_ledger(
+    ledger, tmp_path, monkeypatch
+):
+    monkeypatch.chdir(tmp_path)
+    arguments = "race", "node", "Node1", str(free_port()), "--ledger", ledger, "--journal", "off"
+    command = sys.executable, "-c", CTRL_Z_UNDER_THE_LOCK, *arguments
+    # The system ignores SIGTSTP in a process group without a parent in another group.
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, process_group=0) as node:
+        try:
+            for _ in ("at its start", "in its event loop"):
+                assert os.WSTOPSIG(os.waitpid(node.pid, os.WUNTRACED)[1]) == signal.SIGTSTP
+                with contextlib.closing(open_ledger(ledger)) as other, other.locked():
+                    pass
+                node.send_signal(signal.SIGCONT)
+        finally:
+            node.kill()

@@ -8,6 +8,7 @@ import re
 import pytest
 from msgspec.structs import replace
 
+from nonsuch.networks.race import client_sessions
 from nonsuch.networks.race.client_sessions import ClientSessions
 from nonsuch.networks.race.ledger import Ledger
 from nonsuch.networks.race.ledger_link import KeeperLink
@@ -65,6 +66,17 @@ def test_a_reply_before_the_disk_is_found(monkeypatch: pytest.MonkeyPatch) -> No
     reply = ClientSessions._reply_and_close
     monkeypatch.setattr(ClientSessions, "_reply_and_close", hasty)
     assert "an arrival is lost" in first_step_error(RaceScenario, "shared file")
+
+
+def test_a_stall_that_cuts_a_marked_text_is_found(monkeypatch):
+    monkeypatch.setattr(client_sessions, "TEXT_MARK", b"\0")
+    monkeypatch.setattr("nonsuch.networks.race.scenarios.race.INVALID", [])
+    assert re.search("no client has sent|an arrival is lost|no entry for", _first_failure())
+
+
+def test_a_lost_packet_that_cuts_a_long_text_is_found(monkeypatch):
+    monkeypatch.setattr(client_sessions, "LONG_PAUSE_SECONDS", 1.0)
+    assert re.search("no client has sent|an arrival is lost|no entry for", _first_failure())
 
 
 def test_a_node_that_forgets_its_claims_is_found(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -29,6 +29,7 @@ from nonsuch.networks.race.messages import (
     Lost,
     Replaced,
     Won,
+    marked,
 )
 from nonsuch.networks.race.node import RaceStatistics
 from nonsuch.networks.race.records import (
@@ -167,6 +168,8 @@ def test_what_comes_in_pieces_is_one_transaction_however_it_is_cut() -> None:
     [
         (b"text\n", client_sessions.PAUSE_SECONDS),
         (b"text", client_sessions.UNFINISHED_PAUSE_SECONDS),
+        (b" text\n", client_sessions.PAUSE_SECONDS),
+        (b"x" * 535 + b"\n", client_sessions.LONG_PAUSE_SECONDS),
     ],
 )
 def test_a_client_that_keeps_it_open_pauses(data: bytes, pause_seconds: float) -> None:
@@ -183,6 +186,31 @@ def test_a_client_that_keeps_it_open_pauses(data: bytes, pause_seconds: float) -
     machine.waits(60)
     machine.happens(Disconnected(peer, "taken"))
     assert (machine.statistics.accepted, machine.statistics.refused) == (1, 0)
+
+
+@pytest.mark.parametrize("text", ["one\n\vtwo", "GET / HTTP/1.1\nx", "x" * 65_536])
+def test_no_stall_ends_a_marked_text(text):
+    data = marked(text)
+    for cut in (1, 5, 6, len(data) - 1):
+        machine = alone()
+        peer = machine.calls()
+        machine.hears(peer, data[:cut])
+        machine.waits(59)
+        assert machine.replies == {}
+        machine.hears(peer, data[cut:])
+        machine.ends(peer)
+        assert machine.replies == {peer: ACCEPTED}
+        assert [search.puzzle.prefix for search in machine.searches.values()] == [text.encode()]
+
+
+def test_a_marked_text_is_refused_if_it_is_too_long_or_does_not_end():
+    machine = alone()
+    assert "longer than 65536" in machine.is_fed(marked("x" * 65_537).decode())
+    assert "cut short" in machine.is_fed(marked("pay 50").decode()[:-2])
+    machine.hears(peer := machine.calls(), marked("pay 50")[:-2])
+    machine.waits(61)
+    assert machine.replies[peer] == "The transaction did not end within 60 s."
+    assert not machine.searches
 
 
 def test_a_newline_in_the_middle_does_not_end_it_when_more_follows() -> None:

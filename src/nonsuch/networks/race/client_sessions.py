@@ -4,12 +4,13 @@ A client sends text, in any pieces, and the wire does not mark its end. A transa
 
 * at the end of input, when the client has closed its half of the connection;
 * at a pause, for clients that keep it open. The pause is short after a newline, and longer after
-  anything else, because more of the line may follow.
+  anything else, because more of the line may follow. It is long if a packet may be lost.
 
-If a client disconnects in the middle of a transaction, the node ignores what it has sent.
+A stall of the network looks like a pause, and a killed client may end its input too early. So our
+own clients put their text between two `TEXT_MARK`s: it ends only with the second one and the input.
 
-So text that arrives in two segments stays one transaction, and nothing is cut off. An invalid
-transaction is refused, with the reason as the reply. Every reply ends its connection.
+If a client disconnects in the middle of a transaction, the node ignores what it has sent. An
+invalid transaction is refused, with the reason as the reply. Every reply ends its connection.
 
 The reply to a valid transaction waits for the ledger (`lookups.py`). If the race is over, the text
 may be late or new. The node cannot know which, so its reply names the entry, and says what to do.
@@ -36,6 +37,7 @@ from nonsuch.networks.race.ledger_link import RaceState
 from nonsuch.networks.race.lookups import Arrival, Lookups
 from nonsuch.networks.race.messages import (
     ACCEPTED,
+    TEXT_MARK,
     TOO_LATE,
     TRANSACTION_BYTES_MAX,
     LookedUp,
@@ -48,7 +50,13 @@ PAUSE_SECONDS = 0.2
 """A transaction is complete if its client pauses this long after a newline, as `echo` sends it."""
 
 UNFINISHED_PAUSE_SECONDS = 1.0
-"""This pause completes a transaction without a newline. TCP usually resends lost data sooner."""
+"""This pause completes a transaction without a newline."""
+
+PACKET_BYTES_MIN = 480
+"""Less than TCP puts into a packet of 576 bytes, which every host of IPv4 accepts."""
+
+LONG_PAUSE_SECONDS = 5.0
+"""The pause from 480 bytes on, if more packets may follow. TCP resends a lost one four times."""
 
 _TOO_LONG = f"The transaction is longer than {TRANSACTION_BYTES_MAX} bytes."
 
@@ -78,6 +86,20 @@ class _Client(msgspec.Struct, eq=False):
     until: float
     done: bool = False
     data: bytearray = msgspec.field(default_factory=bytearray)
+
+    @property
+    def is_marked(self) -> bool:
+        """Whether only a second mark ends its text."""
+        return self.data.startswith(TEXT_MARK)
+
+    @property
+    def pause_seconds(self) -> float:
+        """The pause that would end its text now."""
+        if self.is_marked:
+            return math.inf
+        if len(self.data) >= PACKET_BYTES_MIN:
+            return LONG_PAUSE_SECONDS
+        return PAUSE_SECONDS if self.data.endswith(b"\n") else UNFINISHED_PAUSE_SECONDS
 
 
 class ClientSessions:
@@ -120,15 +142,13 @@ class ClientSessions:
         client = self._clients.get(number)
         if client is None or client.done:
             return
-        if len(client.data) + len(data) > TRANSACTION_BYTES_MAX:
-            self._send_refusal(client, _TOO_LONG)
-            return
         client.data += data
-        if protocol := detect_protocol(client.data):
+        if len(client.data) > TRANSACTION_BYTES_MAX + 2 * client.is_marked:
+            self._send_refusal(client, _TOO_LONG)
+        elif protocol := detect_protocol(client.data):
             self._refuse_protocol(client, protocol)
-            return
-        ends_line = client.data.endswith(b"\n")
-        self._await_more_data(client, PAUSE_SECONDS if ends_line else UNFINISHED_PAUSE_SECONDS)
+        else:
+            self._await_more_data(client, client.pause_seconds)
 
     def end(self, number: int) -> None:
         """The client has closed its half: the transaction is complete."""
@@ -158,8 +178,12 @@ class ClientSessions:
         if protocol := detect_protocol(client.data + b"\n"):
             self._refuse_protocol(client, protocol)
             return
+        if client.is_marked and not client.data.endswith(TEXT_MARK):
+            reason = "The transaction is cut short: its closing vertical tab is missing."
+            self._send_refusal(client, f"{reason} Send it again.")
+            return
         try:
-            text = parse_transaction(bytes(client.data))
+            text = parse_transaction(bytes(client.data[1:-1] if client.is_marked else client.data))
         except LocalError as error:
             self._send_refusal(client, str(error))
             return
@@ -229,7 +253,7 @@ class ClientSessions:
         assert len(self._clients) <= self._node.settings.connections_max
         for client in self._clients.values():
             assert client.done or self._node.planned_at(client) < math.inf, "never checked"
-            assert len(client.data) <= TRANSACTION_BYTES_MAX
+            assert len(client.data) <= TRANSACTION_BYTES_MAX + 2
 
 
 def parse_transaction(data: bytes) -> str:

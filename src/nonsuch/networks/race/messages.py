@@ -37,6 +37,10 @@ TOO_LATE = "The transaction came too late"
 TRANSACTION_BYTES_MAX = 65_536
 """Most bytes that a client may send, including white space around its transaction."""
 
+TEXT_MARK = b"\v"
+"""A client that sends this before and after its text needs no pause, and cannot be cut short. It is
+white space that people do not type, so the lab's server removes it too."""
+
 RACES_MAX = 16
 """Undecided races that one node may have entered or claimed at a ledger server."""
 
@@ -76,6 +80,11 @@ class Fragment(msgspec.Struct, frozen=True):
     """Some bytes of a transaction, as they arrived."""
 
     data: bytes
+
+
+def marked(text: str) -> bytes:
+    """What our own clients send, before they close their half of the connection."""
+    return TEXT_MARK + text.encode(errors="replace") + TEXT_MARK
 
 
 class End(msgspec.Struct, frozen=True):

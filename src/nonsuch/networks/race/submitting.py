@@ -11,6 +11,7 @@ from nonsuch.live.run import answered_in_time
 from nonsuch.live.sockets.connections import DIAL_SECONDS
 from nonsuch.live.sockets.outgoing import connect_host, resolve_tcp
 from nonsuch.live.tcp import reason_of
+from nonsuch.networks.race.messages import marked
 from nonsuch.protocols.service_detection import RACE_NODE, detect_service, wrong_service
 from nonsuch.support.text.addresses import HostPort
 
@@ -23,12 +24,14 @@ async def send_text(text: str, nodes: Iterable[HostPort]) -> list[str | LocalErr
 
 
 async def _reply_or_error(text: str, node: HostPort) -> str | LocalError:
+    raw = None
     try:
         raw = await connect_host(*node, resolve_tcp, DIAL_SECONDS)
         async with answered_in_time():
-            reply = await _send_and_receive(text.encode(errors="replace"), raw)
+            reply = await _send_and_receive(marked(text), raw)
     except (OSError, LocalError) as error:
-        return LocalError(f"no node answers at {node} ({reason_of(error)})")
+        doubt = "; the text may still arrive there" if raw else ""
+        return LocalError(f"no node answers at {node} ({reason_of(error)}{doubt})")
     if (service := detect_service(reply)) not in (None, RACE_NODE):
         return LocalError(wrong_service(str(node), service, RACE_NODE))
     return reply.decode(errors="replace")

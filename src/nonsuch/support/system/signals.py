@@ -123,6 +123,24 @@ def interrupt_postponed() -> Iterator[None]:
         signal.raise_signal(signal.SIGINT)
 
 
+@contextlib.contextmanager
+def suspension_postponed() -> Iterator[None]:
+    """Let Ctrl-Z take effect after the block: a suspended process would keep its file locks."""
+    received: list[int] = []
+
+    def suspend() -> None:
+        if sys.platform != "win32" and received[-1:] == [signal.SIGTSTP]:
+            signal.raise_signal(signal.SIGTSTP)
+
+    with contextlib.ExitStack() as stack:
+        stack.callback(suspend)
+        if sys.platform != "win32" and threading.current_thread() is threading.main_thread():
+            # The shell sends SIGCONT for `fg`, if Ctrl-Z has suspended our parent meanwhile.
+            for number in (signal.SIGTSTP, signal.SIGCONT):
+                stack.callback(install_handler(number, received.append))
+        yield
+
+
 def forget_interrupt() -> None:
     """Let `python -m` exit with the program's own code after a `KeyboardInterrupt` was caught.
 

@@ -29,6 +29,7 @@ from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.messages import Asked, Claim, Question
 from nonsuch.node import LOCAL, Received
 from nonsuch.support.system.durable_files import discard
+from nonsuch.support.system.signals import suspension_postponed
 
 POLL_SECONDS = 0.02
 """Time between two checks for a winner in another process."""
@@ -64,7 +65,8 @@ class LedgerOwner:
         self._node: Node | None = None
         self._latest: tuple[int, list[dict[str, object]]] = 0, []
         try:
-            self._serve_under_lock(self._ledger.begin_turn(0))
+            with suspension_postponed():
+                self._serve_under_lock(self._ledger.begin_turn(0))
             self._ledger.finish_turn()
         except BaseException as error:
             self.close()
@@ -105,7 +107,8 @@ class LedgerOwner:
             while True:
                 await self._wait_for_work()
                 try:
-                    await self._answer_questions(node)
+                    with suspension_postponed():
+                        await self._answer_questions(node)
                 except LocalError as error:
                     await self._report_and_back_off(error)
         finally:

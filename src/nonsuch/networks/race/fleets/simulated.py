@@ -14,7 +14,7 @@ from nonsuch.networks.race.facts import TransactionRefused
 from nonsuch.networks.race.fleets import RACE_SECONDS_MAX, RaceFleet
 from nonsuch.networks.race.ledger_link import KEEPER
 from nonsuch.networks.race.ledger_server import Keeper
-from nonsuch.networks.race.messages import End, Fragment
+from nonsuch.networks.race.messages import End, Fragment, marked
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.scenarios.client import RaceClient
 from nonsuch.networks.race.scenarios.ledger import FileOwner, MemoryFile
@@ -86,7 +86,7 @@ class RaceSimulation(RaceFleet, SimulatedFleet):
         """Send it to all nodes, each from its own client."""
         parse_transaction(payment.text.encode())
         receivers = self.receivers()
-        pieces = [(0.0, Fragment(payment.text.encode())), (0.0, End())]
+        pieces = [(0.0, Fragment(marked(payment.text))), (0.0, End())]
         clients = {name: self._new_client_name(name) for name in receivers}
         for name, client in clients.items():
             self.start_client(client, name, lambda: RaceClient(pieces))

@@ -22,6 +22,7 @@ from zlib import crc32
 from nonsuch.live.sqlite_files import OPEN_DATABASES, has_damaged_log, warn_of_stray_log
 from nonsuch.networks.race.ledgers.entries import Entries, Entry, parse_entries
 from nonsuch.networks.race.ledgers.ledger_file import LedgerFile, Stamp
+from nonsuch.support.system.signals import suspension_postponed
 
 _EARLIER = ("sequence", "body")
 """The columns of earlier releases."""
@@ -90,7 +91,7 @@ class SqliteLedger(LedgerFile):
         """See `LedgerFile`."""
         if self._file_stamp() is None:
             return []
-        with self._translating_errors():
+        with suspension_postponed(), self._translating_errors():  # A reader blocks each commit.
             self._retry_sql(self._read_snapshot)
         return self._entries.copy()
 

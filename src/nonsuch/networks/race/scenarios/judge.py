@@ -1,6 +1,6 @@
 """What must hold in a race. The judge reads the replies to clients, the disks and the ledger.
 
-* No invalid transaction is accepted.
+* No invalid transaction is accepted. No stall cuts a marked text, and no lost packet a long one.
 * What a node has accepted is there after each of its restarts, and is raced for in the end.
 * A text has no more entries than rounds. In a *round*, a client sends it once to some or all nodes,
   so the replies of one node bound its entries since that node has joined.
@@ -26,10 +26,14 @@ import msgspec
 
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry, key_of
-from nonsuch.networks.race.messages import ACCEPTED, TOO_LATE, Fragment, Reply
+from nonsuch.networks.race.messages import ACCEPTED, TEXT_MARK, TOO_LATE, Fragment, Reply
 from nonsuch.networks.race.records import LedgerKnown, TextKept
 from nonsuch.networks.race.scenarios.cheats import INVENTED, PREFIX, first_proof, hash_of
-from nonsuch.networks.race.scenarios.client import PIECE_SECONDS_MAX
+from nonsuch.networks.race.scenarios.client import (
+    PACKET_BYTES,
+    PIECE_SECONDS_MAX,
+    STALL_SECONDS_MAX,
+)
 from nonsuch.networks.race.scenarios.ledger import MemoryFile
 from nonsuch.node import Emit
 from nonsuch.scenarios.base import BaseStory, Broken
@@ -48,7 +52,7 @@ LATE_TEXT = "a text that comes after its race"
 class Submission(msgspec.Struct):
     """What one client does. `text` is empty if the node must refuse it.
 
-    A pause ends a transaction, so only the bytes before the first delay are `undelayed`.
+    A pause ends a text without marks, so only the bytes before the first delay are `undelayed`.
     If the node accepts the text while it can reach the ledger, the text `is_owed` an entry after
     `began_at`.
     """
@@ -118,7 +122,10 @@ class RaceJudge:
         now, sent_at = self._world.seconds, submission.sent_at
         network = self._world.network
         is_delayed = network.conditions.clogging or network.between(client, submission.node)
-        if sent_at is None or not (is_delayed or now - sent_at > PIECE_SECONDS_MAX):
+        is_long = len(submission.undelayed) >= PACKET_BYTES
+        harmless = STALL_SECONDS_MAX if is_long else PIECE_SECONDS_MAX
+        is_marked = submission.undelayed.startswith(TEXT_MARK)
+        if sent_at is None or is_marked or not (is_delayed or now - sent_at > harmless):
             submission.undelayed += data
             submission.sent_at = now
         else:

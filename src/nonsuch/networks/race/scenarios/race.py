@@ -2,9 +2,9 @@
 
 A seed draws the network, the machines, the features and the clients. The ledger is a file that the
 nodes share, or is on a ledger server that also has cheats among its nodes. Clients send a few texts
-again and again, to each node in another order, in pieces. The ledger may be damaged for a while,
-and a person may delete it or put an older copy back. No node loses its disk: the guarantee needs
-the journal, which numbers the races.
+again and again, to each node in another order, in pieces; in every fourth seed, their lines stall.
+The ledger may be damaged for a while, and a person may delete it or put an older copy back. No node
+loses its disk: the guarantee needs the journal, which numbers the races.
 
 During the whole run, a node that can reach the ledger must get the result of each claim in time,
 also while other nodes are frozen. It must not leave an open race without a search or a claim.
@@ -27,7 +27,13 @@ from nonsuch.networks.race.messages import End, Fragment
 from nonsuch.networks.race.node import ANSWER_SECONDS, RaceNode
 from nonsuch.networks.race.plan import PLAN
 from nonsuch.networks.race.scenarios.cheats import CHEATS, DIFFICULTY, TOKEN, RaceCheat
-from nonsuch.networks.race.scenarios.client import INVALID, Pieces, RaceClient, draw_pieces
+from nonsuch.networks.race.scenarios.client import (
+    INVALID,
+    Pieces,
+    RaceClient,
+    draw_pieces,
+    draw_stalled_pieces,
+)
 from nonsuch.networks.race.scenarios.judge import BLAMELESS, LATE_TEXT, OLD, RaceJudge, Submission
 from nonsuch.networks.race.scenarios.ledger import MemoryFile
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
@@ -55,9 +61,10 @@ HASH_RATE = 200.0
 LOW_LIMITS = {"connections_max": 2, "open_max": 4, "outage_seconds": 3, "transaction_seconds": 5}
 """Settings with which the few clients of a seed reach each limit."""
 
+LONG_TEXT = "x" * 2000
 TEXTS = (
     *("Your transaction data", "Alice pays Bob 5", "Bob pays Carol 5", "GET rich"),
-    *("příliš žluťoučký kůň", "鉱夫", "two\nlines", "x" * 2000, "0", "-"),
+    *("příliš žluťoučký kůň", "鉱夫", "two\nlines", LONG_TEXT, "0", "-"),
 )
 
 OPEN_RACE, OPEN_CLAIM = "an open race", "an undecided claim"
@@ -97,6 +104,9 @@ class RaceScenario(FaultScenario[RaceStory]):
         self._replaced = not self._went_back and feature("another ledger", 0.2)
         text_count = len(TEXTS) if feature("many texts", 0.2) else rng.randint(1, 4)
         self._texts = TEXTS[1:2] if case else rng.sample(TEXTS, text_count)
+        self._stalls = not case and seed % 4 == 2
+        if self._stalls and LONG_TEXT not in self._texts:
+            self._texts = [*self._texts, LONG_TEXT]
         old_count = rng.choice([1, 3]) * feature("old entries")
         olds = [_legacy_entry(rng.choice(self._texts)) for _ in range(old_count)]
         self._file = MemoryFile(self.world, olds)
@@ -182,11 +192,12 @@ class RaceScenario(FaultScenario[RaceStory]):
             self._send_all_texts()
             self.after(0.2, self._send_all_texts)
             return
+        draw = draw_stalled_pieces if self._stalls else draw_pieces
         for _ in range(rng.randint(3, 20)):
             text, at = rng.choice(self._texts), rng.choice([0, *[rng.uniform(0, seconds)] * 9])
             for name in rng.sample(self._nodes, rng.choice([1, 2, 3, 3, 3])):
                 late = rng.choice([0, 0, rng.uniform(0, 0.01), rng.uniform(0, 10)])
-                start = partial(self._start_client, name, text, draw_pieces(text, rng))
+                start = partial(self._start_client, name, text, draw(text, rng))
                 self.after(min(at + late, seconds), start)
         for pieces in INVALID if self.feature("invalid transactions", 0.3) else ():
             start = partial(self._start_client, rng.choice(self._nodes), "", pieces)
