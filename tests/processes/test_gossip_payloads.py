@@ -140,3 +140,17 @@ def test_the_store_of_an_earlier_release_opens_and_names_own_blocks_from_then_on
     assert mined_until(first, "a3") == ["a3"]
     assert first.first("restored")["height"] == 3
     assert mined_until(pair.anna(["a3", "a4"]), "a4") == ["a4"]
+
+
+def test_a_new_file_keeps_its_first_line_and_a_moved_one_continues(network):
+    def mined(name, lines):
+        (file := network.folder / name).write_text("\n".join(lines))
+        options = "--payload", str(file), "--store", str(network.folder / "store"), "--json"
+        miner = network.start("gossip", port, "genesis", "--target", "2**248", *options)
+        return mined_until(miner, lines[-1]), len(miner.has_seen("payloads repeated"))
+
+    port = str(*free_ports(1))
+    assert mined("monday.txt", ["tea"]) == (["genesis", "tea"], 0)
+    assert mined("tuesday.txt", ["tea", "milk"]) == (["tea", "milk"], 1)
+    (network.folder / "tuesday.txt").unlink()
+    assert mined("moved.txt", ["tea", "milk", "rum"]) == (["rum"], 0)

@@ -93,6 +93,16 @@ def test_a_fork_heals_with_closed_tcp_ports(common, depth, listen, loss):
     assert network.busiest_link() < 2000
 
 
+@pytest.mark.parametrize("listen", [(True, True), (False, False)])
+@pytest.mark.parametrize("depth", [1, 2, 50])
+def test_idle_miners_with_equal_branches_choose_the_lower_hash(depth, listen):
+    chains = blocks_of(b"a", 3, depth), blocks_of(b"b", 3, depth)
+    network = pair(*chains, listen=listen)
+    network.seconds_to_agree()
+    assert network.tip("ann") == min(blocks[-1].id for blocks in chains)
+    assert network.busiest_link(20) < 2000
+
+
 @pytest.mark.parametrize("students", [3, pytest.param(30, marks=pytest.mark.slow)])
 def test_a_class_that_knows_only_its_lecturer_is_quiet(students):
     network = Network()

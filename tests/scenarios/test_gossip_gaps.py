@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.networks.gossip.scenarios.missed_blocks import FIRST_BLOCKS, GAPS, GapScenario
-from tests.scenarios.seeds import assert_seeds_pass
+from tests.scenarios.seeds import assert_seeds_pass, first_error
 
 
 @pytest.mark.parametrize("step", [3, pytest.param(1, marks=pytest.mark.full)])
@@ -25,3 +25,9 @@ def test_one_of_ours_does_not_repeat_the_late_genesis_that_another_has_sent() ->
 
 def test_ours_keep_their_stores_while_a_tie_has_stopped_all_published_miners():
     assert GapScenario(7000298).run().gap == "empty"
+
+
+def test_the_judge_finds_a_confirmed_payload_that_is_repeated_after_a_restart(monkeypatch):
+    assert not first_error(GapScenario, [25])
+    monkeypatch.setattr("nonsuch.networks.gossip.miner.CONFIRMED_BLOCKS", 1000)
+    assert "repeats b'payload" in first_error(GapScenario, [25])

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.networks.gossip import miner
+from nonsuch.networks.gossip import miner, payload_files
+from nonsuch.networks.gossip.missed_blocks import CONFIRMED_BLOCKS, GapWatcher
 from nonsuch.networks.gossip.scenarios.cheats import CHEATS, MINING_CHEATS
 from nonsuch.networks.gossip.scenarios.gossip import (
     HASH_RATE,
@@ -45,13 +46,25 @@ def pauses_for_a_claim(downloads):
     return any(peer.state.is_ahead for peer in downloads._sources)
 
 
+def each_line_is_an_end(lines):
+    return {(line.file_hash, b"") for line in lines}
+
+
+def reports_at_once(watcher):
+    if watcher._gap and watcher._gap.blocks >= CONFIRMED_BLOCKS:
+        watcher._report_if_apart()
+
+
 @pytest.mark.parametrize(
     ("seed", "owner", "name", "fault", "failure"),
     [
         (29, miner, "check_work", nothing, "blocks without work"),
         (44, miner, "_beats_tip", lambda new, tip, _: new.height >= tip.height, "longest-chain"),
-        (10, miner.Miner, "_requeue_payloads", nothing, "the chain lacks these"),
+        (0, miner.Miner, "_requeue_payloads", nothing, "the chain lacks these"),
         (2, Sync, "is_in_long_download", pauses_for_a_claim, "was shown no work"),
+        (25, miner, "_beats_last_tip", miner._beats_tip, "different tips"),
+        (5, payload_files, "_file_ends", each_line_is_an_end, "the chain lacks these"),
+        (15, GapWatcher, "_plan_report", reports_at_once, "advises a new store"),
         (1, miner.Miner, "keep", nothing, "has not stored them"),
     ],
 )

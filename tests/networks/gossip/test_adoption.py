@@ -7,7 +7,7 @@ import pytest
 from nonsuch.cli.node_dashboard import ChainView
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.cli.blocktree import draw_tree
-from nonsuch.networks.gossip.messages import GossipBlock
+from nonsuch.networks.gossip.messages import GossipBlock, decode_record, encode_record
 from nonsuch.networks.gossip.missed_blocks import LISTENING_SECONDS, ORPHANS
 from nonsuch.networks.gossip.scenarios.splits import GossipSplitScenario
 from nonsuch.node import STRANGER
@@ -79,17 +79,47 @@ def test_a_store_of_0_5_0_in_which_eight_blocks_have_replaced_the_chain_opens_wh
     assert len(hand.core.tree) == 38
 
 
-def test_all_payloads_of_a_replaced_chain_wait_again_until_the_beginning_comes() -> None:
-    hand = miner(mines=True, records=stored(WHOLE[:1]))
+def with_payload(count, peer=STRANGER):
+    """A miner that has heard `count` blocks on its payload, and all that are built on it."""
+    hand = miner(records=stored(WHOLE[:1]))
     hand.waits(LISTENING_SECONDS)
     hand.submit(b"a payload")
     hand.mine()
-    after = chain(20, hand.tip.id, b"after")
-    hear_slowly(hand, [*after[:7], *after[8:]])
+    after = chain(30, hand.tip.id, b"after")
+    for block in after[:count]:
+        hand.hear(WHOLE[0], peer=2)  # An echo.
+        hand.hear(block, peer)
+    return hand, after
+
+
+@pytest.mark.parametrize("restarts", [0, 1, 2])
+@pytest.mark.parametrize(("count", "peer", "waiting"), [(5, 1, 1), (6, 1, 0), (9, 2, 1)])
+def test_a_payload_of_a_replaced_chain_waits_unless_third_party_miners_built_six_blocks_on_it(
+    count, peer, waiting, restarts
+):
+    (hand, after), disk = with_payload(count, peer), stored(WHOLE[:1])
+
+    def restarted():
+        disk.extend(decode_record(encode_record(record)) for record in kept(hand.effects))
+        return miner(records=disk)
+
+    hand = restarted() if restarts else hand
+    hear_slowly(hand, after[count + 1 :])
+    (fact,) = hand.told(facts.PayloadsRepeated | facts.PayloadsSkipped)
+    assert (fact.first, isinstance(fact, facts.PayloadsRepeated)) == ("a payload", waiting)
+    hand = restarted() if restarts > 1 else hand
     assert hand.stands_on(after[-1])
-    assert b"a payload" in hand.search.puzzle.prefix, "confirmations on another branch do not count"
-    hand.hear(after[7])
+    assert hand.core.statistics().payloads == waiting
+    hand.hear(after[count])
     assert hand.core.statistics().payloads == 0
+
+
+def test_a_confirmed_payload_waits_again_if_the_missing_beginning_lacks_it():
+    (hand, _), other = with_payload(6), chain(20, WHOLE[0].id, b"other")
+    hear_slowly(hand, other[1:])
+    assert (hand.stands_on(other[-1]), hand.core.statistics().payloads) == (True, 0)
+    hand.hear(other[0])
+    assert b"a payload" in hand.search.puzzle.prefix
 
 
 def test_the_split_scenario_counts_a_whole_chain_that_has_beaten_an_adopted_branch(

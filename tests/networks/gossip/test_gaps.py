@@ -53,9 +53,19 @@ def test_after_six_blocks_of_a_gap_ours_do_not_replace_them_and_the_log_says_so(
     hand.hear(WHOLE[15], STRANGER)
     for _ in range(20):
         hand.mine()
-    hand.waits(1)
+    hand.waits(5)
     assert not sent(hand.effects)
-    assert hand.told(facts.ApartFromMiners) == [facts.ApartFromMiners(9)]
+    assert hand.told(facts.ApartFromMiners) == [facts.ApartFromMiners(29)]
+
+
+def test_the_log_does_not_say_so_if_the_sender_turns_out_to_be_of_our_kind():
+    hand = miner()
+    hear_slowly(hand, WHOLE[:10])
+    hand.hear_all(WHOLE[11:20], peer=1)
+    hand.waits(1)
+    hand.hear(WHOLE[19], peer=1)  # An echo.
+    hand.waits(30)
+    assert not hand.told(facts.ApartFromMiners)
 
 
 @pytest.mark.parametrize("sender", [1, STRANGER])

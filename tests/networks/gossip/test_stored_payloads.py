@@ -10,6 +10,7 @@ from nonsuch.networks.gossip import facts, miner
 from nonsuch.networks.gossip.messages import (
     DATA_BYTES_MAX,
     FileEnd,
+    FileStart,
     Payload,
     decode_record,
     encode_record,
@@ -27,23 +28,24 @@ class Restarts:
         self.hand = Hand()
         self.restart()
 
-    def restart(self, lines=(), from_file=True):
+    def restart(self, lines=(), from_file=True, path=b"file", others=()):
         self.disk += map(encode_record, kept(self.hand.effects))
         self.hand = Hand(records=map(decode_record, self.disk), mines=True, counts=False)
+        self.hand.happens(Received(LOCAL, FileStart(path, frozenset(others))))
         for line in lines:
             self.hand.happens(Received(LOCAL, Payload(line, from_file)))
         self.hand.happens(Received(LOCAL, FileEnd()))
 
-    def run(self, letters, count=100, from_file=True):
+    def run(self, letters, count=100, from_file=True, **file):
         """Restart with a line for each letter. Returns the letters that the chain gains."""
-        self.restart([letter.encode() for letter in letters], from_file)
+        self.restart([letter.encode() for letter in letters], from_file, **file)
         before = len(self.mine(0))
         return b"".join(self.mine(count)[before:]).decode()
 
-    def forget_hashes(self):
-        """Make the store that commit 9d560bbd would have written."""
+    def forget_hashes(self, fields=4):
+        """Make the store that commit 9d560bbd would have written; with five fields, 0.6.0."""
         self.restart()
-        self.disk = [encode_record(msgspec.msgpack.decode(record)[:4]) for record in self.disk]
+        self.disk = [encode_record(msgspec.msgpack.decode(record)[:fields]) for record in self.disk]
 
     def mine(self, count=100):
         """The data of the chain after `count` more blocks, without those of other miners."""
@@ -81,6 +83,38 @@ def test_each_line_of_a_file_is_mined_once(count):
 def test_only_a_beginning_that_was_mined_before_is_skipped(files, new):
     story = Restarts()
     assert [story.run(file) or "-" for file in files.split()] == new.split()
+
+
+@pytest.mark.parametrize("first", ["a", "ab", "abc"])
+def test_another_file_is_mined_whole_and_its_known_beginning_is_reported(first):
+    story, other = Restarts(), {"path": b"other", "others": [b"file"]}
+    story.run(first)
+    assert story.run("abc", 1, **other) == "a"
+    (repeated,) = story.hand.told(facts.PayloadsRepeated)
+    assert (repeated.first, repeated.lines) == ("a", len(first))
+    assert [story.run("abcd", **other), story.run(first, others=[b"other"])] == ["bcd", ""]
+
+
+@pytest.mark.parametrize("paths", [(b"old", b"new", b"next"), (b"", b"", b"")])
+def test_a_file_without_its_earlier_path_continues_only_if_it_has_all_stored_lines(paths):
+    story, (old, new, following) = Restarts(), paths
+    assert [story.run("abc", 1, path=old), story.run("abcd", path=new)] == ["a", "bcd"]
+    assert "if this is a new file" in story.hand.told(facts.PayloadsSkipped)[0].advice
+    assert [story.run("abcde", path=new), story.run("abx", path=following)] == ["e", "abx"]
+
+
+def test_a_store_without_paths_continues_its_files_and_tells_new_ones_apart():
+    story = Restarts()
+    story.run("abc"), story.run("xy")
+    story.forget_hashes(5)
+    assert [story.run("abcd"), story.run("xy"), story.run("xz", path=b"new")] == ["d", "", "xz"]
+
+
+def test_a_copy_may_repeat_more_lines_than_the_queue_takes(monkeypatch):
+    story = Restarts()
+    story.run("abcde")
+    monkeypatch.setattr(miner, "PAYLOADS_MAX", 2)
+    assert story.run("abcdef", path=b"copy", others=[b"file"]) == "abcdef"
 
 
 def test_a_file_continues_after_another_one_that_has_its_next_lines():

@@ -150,11 +150,26 @@ class PayloadRefused(reporting.Fact, frozen=True):
 
 
 class PayloadsSkipped(reporting.Fact, frozen=True):
-    """The miner has skipped a number of `lines` of its file, from `first` on."""
+    """The miner does not mine a number of `lines` again, from `first` on."""
 
     first: str
     lines: int = 1
     why: str = "the store has their blocks, from a file with the same beginning"
+    advice: str = ""
+
+    def for_people(self) -> dict[str, object]:
+        """See `Fact`."""
+        return {"advice": self.advice or None}
+
+
+class PayloadsRepeated(reporting.Fact, frozen=True):
+    """The miner mines a number of `lines` from `first` on, which the chain may then have twice."""
+
+    sentence = reporting.Sentence(" mines lines that the chain may have already: {why}.", "bad")
+
+    first: str
+    lines: int
+    why: str
 
 
 class CallersRefused(reporting.Fact, frozen=True):

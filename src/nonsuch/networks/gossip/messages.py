@@ -47,11 +47,19 @@ class OwnBlock(Announcement, frozen=True):
     """The record of a block that this miner has found. `payload` is its number, or 0 for none.
 
     `file_hash` is a hash of the payload's file up to its line. It is empty if the payload is from
-    no file, and None if there is no payload, or if an earlier release has read it.
+    no file, and None if there is no payload, or if an earlier release has read it. `path` is that
+    of the file, if it is known.
     """
 
     payload: int
     file_hash: bytes | None = None
+    path: bytes = b""
+
+
+class ThirdPartyBlock(Announcement, frozen=True):
+    """The record of a third-party miner's block, which may confirm a payload of this miner."""
+
+    payload: None = None
 
 
 class Hello(msgspec.Struct, frozen=True):
@@ -81,12 +89,22 @@ class BatchEnd(msgspec.Struct, frozen=True):
 class Payload(msgspec.Struct, frozen=True):
     """Data that the node's own user wants to put into a block.
 
-    The lines that come `from_file` are those of one file, in order, and `FileEnd` follows them.
+    The lines that come `from_file` are those of one file, between `FileStart` and `FileEnd`.
     After a restart, they may be given again.
     """
 
     data: bytes
     from_file: bool = False
+
+
+class FileStart(msgspec.Struct, frozen=True):
+    """The lines of the file at `path` follow; standard input has no path.
+
+    `others` are the paths of earlier payload files that still exist, and are not this file.
+    """
+
+    path: bytes = b""
+    others: frozenset[bytes] = frozenset()
 
 
 class FileEnd(msgspec.Struct, frozen=True):
@@ -157,20 +175,21 @@ class GossipBlock:
 
 
 class _Record(Announcement, frozen=True):
-    payload: int | None = None
+    payload: int | msgspec.UnsetType | None = msgspec.UNSET
     file_hash: bytes | None = None
+    path: bytes = b""
 
 
 _decoder = msgspec.msgpack.Decoder(_Record)
 
 encode_record = msgspec.msgpack.Encoder().encode
-"""An `Announcement` or `OwnBlock` as bytes for the store."""
+"""An `Announcement`, `OwnBlock` or `ThirdPartyBlock` as bytes for the store."""
 
 
 def decode_record(data: bytes) -> Announcement:
     """The record in these bytes. Raises `msgspec.DecodeError` if they are invalid."""
     record = _decoder.decode(data)
     fields = record.data, record.previous, record.p_o_w
-    if record.payload is None:
-        return Announcement(*fields)
-    return OwnBlock(*fields, record.payload, record.file_hash)
+    if isinstance(record.payload, int):
+        return OwnBlock(*fields, record.payload, record.file_hash, record.path)
+    return ThirdPartyBlock(*fields) if record.payload is None else Announcement(*fields)

@@ -25,6 +25,7 @@ missed. Meanwhile it adopts no branch of third-party miners, and does not mine o
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 
 import msgspec
@@ -157,13 +158,20 @@ class GapWatcher:
             self._await_silence()
         if not self._listens:
             self.adopt_if_due(block.id)
-            self._report_if_apart()
+            self._plan_report()
+
+    def _plan_report(self) -> None:
+        """After a long cut, miners of our kind need some seconds to know each other again."""
+        gap, core = self._gap, self._core
+        is_due = gap is not None and not gap.is_reported and gap.blocks >= CONFIRMED_BLOCKS
+        if is_due and core.planned_at(self._report_if_apart) == math.inf:
+            core.at(core.now + LISTENING_SECONDS, self._report_if_apart)
 
     def _report_if_apart(self) -> None:
         gap, may_join = self._gap, self._tree.tip is None and self._settings.genesis_hash is None
-        if gap is None or gap.is_reported or gap.blocks < CONFIRMED_BLOCKS or may_join:
+        if gap is None or may_join:
             return
-        if self._third_party.miners():
+        if any(gap.senders & {peer.number, STRANGER} for peer in self._third_party.miners()):
             gap.is_reported = True
             self._core.emit(facts.ApartFromMiners(self._tree.height))
 
@@ -180,6 +188,7 @@ class GapWatcher:
     def _end_gap(self) -> None:
         self._was_away, self._gap = False, None
         self._core.cancel(self._on_silence)
+        self._core.cancel(self._report_if_apart)
 
     def _await_silence(self) -> None:
         self._core.at(self._core.now + self._silent_seconds, self._on_silence)

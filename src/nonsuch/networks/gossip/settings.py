@@ -47,7 +47,8 @@ class GossipSettings(Settings, frozen=True):
     wins."""
 
     counts: bool = True
-    """If no payload waits, generate a numbered one. If False, wait for the next payload."""
+    """If no payload waits, generate a numbered one. If False, wait for the next payload, and in
+    a tie prefer the branch whose last block has the lower hash."""
 
     mines: Annotated[bool, Setting("Mine, or only relay blocks")] = True
     """If False, the miner searches nothing; it only stores and forwards blocks."""

@@ -232,7 +232,14 @@ class Sync:
             return claims.tip not in tree
         if claims.tip in tree.orphans:
             return True  # The miner may withhold its blocks until this orphan joins its tree.
-        return claims.height > tree.height or self._may_have_our_beginning(source)
+        return self._beats_our_chain(claims) or self._may_have_our_beginning(source)
+
+    def _beats_our_chain(self, claims: Heartbeat) -> bool:
+        """A miner that does not count may get no next block, so the lower hash ends a tie."""
+        tip = self._tree.tip
+        if tip is None or claims.height != tip.height or self._propagation.settings.counts:
+            return claims.height > self._tree.height
+        return claims.tip < tip.block.id and claims.tip not in self._tree
 
     def _may_have_our_beginning(self, source: _Source) -> bool:
         return source.claims.is_whole and self._tree.lowest > 0

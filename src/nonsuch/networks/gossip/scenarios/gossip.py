@@ -9,7 +9,11 @@ and these must hold (`judge.py`):
 * all honest miners have the same tip, also after a restart, and each block of its chain has work;
 * that chain is at least as long as any that they had stored when the faults ended;
 * each payload is in the chain or in its miner's queue, and only once. A restart may lose only a
-  payload that was typed and has no block yet.
+  payload that was typed and has no block yet. Before a restart, the user may move the file, or
+  write a new one that begins with the same line.
+
+Miners that have only their files to mine all continue, and must agree without a further block.
+Without cheats, no miner may say that it is apart from third-party miners, also after a long cut.
 
 At all times, a block becomes a miner's tip exactly if its branch is longer. A payload that was
 sent or reported as mined is on the disk. Each miner must get the blocks of a better chain. It must
@@ -28,7 +32,14 @@ from functools import partial
 from msgspec.structs import replace
 
 from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, ROOT, Announcement, FileEnd, Payload
+from nonsuch.networks.gossip.messages import (
+    DATA_BYTES_MAX,
+    ROOT,
+    Announcement,
+    FileEnd,
+    FileStart,
+    Payload,
+)
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios import judge
@@ -64,10 +75,14 @@ IDLE_SECONDS_MAX = 1.0
 FILE_LINES, TYPED_SECONDS = 5, 10.0
 """A user has a file with this many payloads, or types one after this mean time."""
 
+LONG_CUT_SECONDS = 70.0
+"""In every tenth seed. After a minute without echoes, a miner no longer knows a peer's program."""
+
 CASE_SECONDS, FORK_BEGIN_SECONDS, FORK_SECONDS = 7.5, 3.0, 3.5
 """The length of a tiny case, and the time in which its miners are apart."""
 
 STALE_PAYLOAD, LINES_SKIPPED = "a payload in a stale block", "a file that is read again"
+NEW_FILE, MOVED_FILE = "a new file with the same first line", "a file that has moved"
 LIAR_MINES = "a block of a miner that lies about its height"
 
 TARGET = Target.from_work(400)
@@ -158,7 +173,7 @@ class _HonestMiners:
 
     def have_same_tip(self) -> bool:
         tips = (self.miner(name).tree.tip for name in self.names)
-        ids = {None if tip is None else tip.block.id for tip in tips}
+        ids = {None if tip is None else (tip.block.id, tip.height) for tip in tips}
         return len(ids) == 1 and None not in ids
 
     def leave_one_mining(self) -> None:
@@ -185,6 +200,8 @@ class GossipScenario(FaultScenario[GossipStory]):
         self._names = names = self.member_names(2 if case else rng.randint(2, 5))
         self.victims, self.forgetful = [*names], [*names]
         self._has_files = self.feature("files of payloads")
+        self._counts = not (self._has_files and self.feature("nothing else to mine", 0.4))
+        self._files: dict[str, judge.PayloadFile] = {}
         self._group = self._add_miners()
         for kind in self.cheats:
             self._add_cheat(kind)
@@ -200,7 +217,7 @@ class GossipScenario(FaultScenario[GossipStory]):
 
     def _add_miners(self) -> _HonestMiners:
         names = self._names
-        changes: dict[str, dict[str, object]] = {name: {} for name in names}
+        changes: dict[str, dict[str, object]] = {name: {"counts": self._counts} for name in names}
         if self.feature("a pause between blocks", 0.2):
             changes[names[0]]["block_seconds"] = IDLE_SECONDS_MAX / 2
         if len(names) > 2 and self.feature("a miner that only relays", 0.2):
@@ -218,14 +235,20 @@ class GossipScenario(FaultScenario[GossipStory]):
         self.bound_waits(self._miners_idle_without_reason, IDLE_SECONDS_MAX)
         if self.case:
             self._plan_fork()
+        elif self.seed % 10 == 5:
+            self.after(CASE_SECONDS, partial(self.partition, names[:1], names, LONG_CUT_SECONDS))
+            world.run(2 * CASE_SECONDS + LONG_CUT_SECONDS)
         self.run_faults()
         self.end_faults(leaving=self.cheats)
-        group.leave_one_mining()
+        if self._counts:
+            group.leave_one_mining()
+        for name in () if self._counts else names:  # Their whole files may still wait.
+            world.set_hash_rate(name, 5 * HASH_RATE)
         world.run(world.seconds)  # Miners that were down read their disks.
         most = max(len(judge.longest_chain(self._stored(name))) for name in names)
-        self.wait_until(
-            self._have_stored_same_tip, MENDED_SECONDS, "the miners have different tips"
-        )
+        self._await_same_tip()
+        if not self._counts:
+            self._tie_last_blocks()
         for name in names:
             self._check_final_chain(name, most)
         reorgs = max(group.miner(name).statistics().reorgs for name in names)
@@ -234,6 +257,17 @@ class GossipScenario(FaultScenario[GossipStory]):
         self.note_held("all honest miners reach the same tip", "no branch with more work is lost")
         self.note_held("the final chain is valid", "each payload is in the chain or queue once")
         return GossipStory(*self.story_fields(), height, reorgs)
+
+    def _await_same_tip(self) -> None:
+        reason = "the miners have different tips"
+        self.wait_until(self._have_stored_same_tip, MENDED_SECONDS, reason)
+
+    def _tie_last_blocks(self) -> None:
+        """Two miners find their last blocks while they are apart."""
+        self.partition(self._names[:1], self._names, FORK_SECONDS)
+        for name in self._names[:2]:
+            self._give_payload(name)
+        self._await_same_tip()
 
     def _plan_fork(self) -> None:
         """In a tiny case, both miners find blocks while they are apart."""
@@ -254,6 +288,8 @@ class GossipScenario(FaultScenario[GossipStory]):
         kept = [data for data in before if stored and (self._has_files or data in on_disk)]
         height = len(judge.longest_chain(stored)) - 1
         self._runs[name] = judge.Run(self.world.seconds, height, kept)
+        if not kept:
+            self._files.pop(name, None)
         self._call_later(name, 0.0, self._give_file if self._has_files else self._type_payload)
 
     def _call_later(self, name: str, seconds: float, act: Callable[[str], None]) -> None:
@@ -264,14 +300,33 @@ class GossipScenario(FaultScenario[GossipStory]):
         return b"payload %d" % next(self._numbers)
 
     def _give_file(self, name: str) -> None:
-        lines = self._runs[name].payloads
-        lines += [] if lines else [self._new_payload() for _ in range(FILE_LINES)]
-        for data in (*lines, bytes(DATA_BYTES_MAX + 1)):
+        file = self._files[name] = self._choose_file(name)
+        self.world.deliver(name, Received(LOCAL, FileStart(file.path, file.earlier)))
+        for data in (*file.lines, bytes(DATA_BYTES_MAX + 1)):
             self.world.deliver(name, Received(LOCAL, Payload(data, from_file=True)))
         self.world.deliver(name, Received(LOCAL, FileEnd()))
 
+    def _choose_file(self, name: str) -> judge.PayloadFile:
+        file, path = self._files.get(name), b"file %d" % next(self._numbers)
+        lines = [self._new_payload() for _ in range(FILE_LINES)]
+        if file is None:
+            file = judge.PayloadFile(path, lines)
+        elif self.case or (chance := self.rng.random()) < 0.4:
+            return file
+        elif chance < 0.8 and file.lines[-1] in (b.data for b in self._stored(name).values()):
+            self.note_situation(NEW_FILE)
+            file = judge.PayloadFile(path, [file.lines[0], *lines], file.earlier | {file.path})
+        else:
+            self.note_situation(MOVED_FILE)
+            return file._replace(path=path)
+        self._runs[name].payloads += file.lines
+        return file
+
     def _type_payload(self, name: str) -> None:
         self._call_later(name, self.rng.uniform(0, 2 * TYPED_SECONDS), self._type_payload)
+        self._give_payload(name)
+
+    def _give_payload(self, name: str) -> None:
         self._runs[name].payloads.append(data := self._new_payload())
         self.world.deliver(name, Received(LOCAL, Payload(data)))
 
@@ -289,6 +344,8 @@ class GossipScenario(FaultScenario[GossipStory]):
                 self._geneses.add(fact.block)
             case facts.PayloadsSkipped():
                 self.note_situation(LINES_SKIPPED)
+            case facts.ApartFromMiners() if not self.cheats:
+                raise Broken(f"{name} advises a new store, but there is no third-party miner")
             # Only these cheats make invalid blocks. Others forward them, or a link damages theirs.
             case facts.PeerMisbehaves(peer="lazy" | "forger" | "founder"):
                 self.note_caught(name, fact.peer, fact.reason)
@@ -300,7 +357,8 @@ class GossipScenario(FaultScenario[GossipStory]):
         is_tip = isinstance(fact, facts.BlockMined) or fact.best
         if fact.height == 1 and fact.parent not in self._geneses:
             self._adopters.add(name)  # Its heights may change without a report.
-        if is_tip != (fact.height > run.height) and name not in self._adopters:
+        is_free = name in self._adopters or (fact.height == run.height and not self._counts)
+        if is_tip != (fact.height > run.height) and not is_free:
             raise Broken(f"{name} breaks the longest-chain rule at height {run.height}: {fact}")
         run.height = max(run.height, fact.height)
         run.searches &= not is_own
@@ -330,7 +388,11 @@ class GossipScenario(FaultScenario[GossipStory]):
     def check_restart(self, name: str) -> None:
         """See `FaultScenario`."""
         judge.check_promises(self.world, name, self.promises[name])
-        judge.check_store(self.world, name, TARGET, has_adopted=name in self._adopters)
+        self._check_store(name)
+
+    def _check_store(self, name: str) -> judge.Blocks:
+        is_first_seen = self._counts and name not in self._adopters
+        return judge.check_store(self.world, name, TARGET, is_first_seen=is_first_seen)
 
     def open_work(self, name: str) -> str:
         """See `FaultScenario`."""
@@ -338,12 +400,13 @@ class GossipScenario(FaultScenario[GossipStory]):
         return "waiting payloads" if waits and self.promises.get(name) else ""
 
     def _have_stored_same_tip(self) -> bool:
-        return self._group.have_same_tip() and not any(map(self.world.is_writing, self._names))
+        is_mining = not self._counts and any(self._group.miner(n).searches for n in self._names)
+        is_busy = is_mining or any(map(self.world.is_writing, self._names))
+        return self._group.have_same_tip() and not is_busy
 
     def _check_final_chain(self, name: str, most: int) -> None:
         miner = self._group.miner(name)
-        has_adopted, statistics = name in self._adopters, miner.statistics()
-        chain = judge.check_store(self.world, name, TARGET, has_adopted=has_adopted)
+        chain, statistics = self._check_store(name), miner.statistics()
         if statistics.tip not in [block.hex() for block in chain][-1:]:
             raise Broken(f"a restart would change the tip of {name}: {self.progress()}")
         if any(block.data.startswith(b"founder") for block in chain.values()):
@@ -410,7 +473,8 @@ class GossipScenario(FaultScenario[GossipStory]):
         for name in self._names:
             miner = self._group.miner(name)
             is_idle = miner.tree.tip and not miner.searches and self._group.settings[name].mines
-            if is_idle and self.world.in_touch(name):
+            has_work = self._counts or miner.statistics().payloads
+            if is_idle and has_work and self.world.in_touch(name):
                 yield name
 
     def _miners_idle_without_reason(self) -> Iterator[str]:

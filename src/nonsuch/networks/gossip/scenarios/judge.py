@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
+from typing import NamedTuple
 
 import msgspec
 
@@ -53,6 +54,14 @@ class Run(msgspec.Struct):
         return downloads or now < self.started_at + STARTED_SECONDS
 
 
+class PayloadFile(NamedTuple):
+    """A user's file. The `earlier` files are still at their paths."""
+
+    path: bytes
+    lines: list[bytes]
+    earlier: frozenset[bytes] = frozenset()
+
+
 def hashed(messages: Iterable[object]) -> Blocks:
     """The blocks among these messages or records, in their order."""
     blocks = (block for block in messages if isinstance(block, Announcement))
@@ -84,16 +93,16 @@ def served_chain(world: World, name: str) -> Blocks:
     return chain
 
 
-def check_store(world: World, name: str, target: Target, *, has_adopted: bool) -> Blocks:
+def check_store(world: World, name: str, target: Target, *, is_first_seen: bool) -> Blocks:
     """Each stored block has work, and the miner serves their longest chain. Returns that chain.
 
-    A miner that `has_adopted` a branch without its beginning may serve another of that length.
+    Of equal chains, the miner may serve any, unless its chain `is_first_seen`.
     """
     stored = hashed(world.records(name))
     if unworked := [key.hex() for key in stored if int.from_bytes(key, "big") > target.value]:
         raise Broken(f"{name} has stored blocks without work: {unworked[:3]}")
     chain, longest = served_chain(world, name), longest_chain(stored)
-    if len(chain) != len(longest) or ([*chain] != longest and not has_adopted):
+    if len(chain) != len(longest) or ([*chain] != longest and is_first_seen):
         raise Broken(f"{name} serves {len(chain)} blocks, not the best {len(longest)} of its store")
     return chain
 
@@ -114,10 +123,10 @@ def check_neighbours(name: str, rows: Iterable[NeighbourStatistics], chain: Bloc
 
 
 def check_payloads(name: str, due: Collection[bytes], chain: Blocks, waiting: int) -> None:
-    """Each payload that is `due` is in the chain once, or is one of those that are `waiting`."""
-    counts = Counter(block.data for block in chain.values())
-    if twice := sorted(data[:40] for data in due if counts[data] > 1):
+    """Each payload is in the chain as often as it is `due`, or is one of those `waiting`."""
+    counts = Counter(block.data for block in chain.values() if block.data in due)
+    if twice := sorted(data[:40] for data in counts - Counter(due)):
         raise Broken(f"payloads of {name} are in the chain twice: {twice}")
-    missing = sorted(data[:40] for data in due if not counts[data])
+    missing = sorted(data[:40] for data in (Counter(due) - counts).elements())
     if len(missing) != waiting:
         raise Broken(f"{waiting} payloads wait at {name}, but the chain lacks these: {missing}")

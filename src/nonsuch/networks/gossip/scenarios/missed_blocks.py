@@ -3,7 +3,8 @@
 The seed says what happens after how many blocks, from 0 to 19:
 
     lost       the next block is lost on its way to all miners of the other kind
-    store      all of ours leave for up to two minutes, and return with their stores
+    store      all of ours leave for up to two minutes, and return with their stores, in some
+               seeds after six blocks on a payload
     empty      the same without their stores
     one        one of ours leaves, and returns with its store
 
@@ -17,8 +18,10 @@ from __future__ import annotations
 
 from functools import partial
 
+from nonsuch.networks.gossip.messages import Payload
 from nonsuch.networks.gossip.scenarios import mixed
 from nonsuch.networks.gossip.scenarios.mixed import FOUND_SECONDS, STILL_SECONDS, TARGET
+from nonsuch.node import LOCAL, Received
 from nonsuch.scenarios.base import BaseStory, Broken
 from nonsuch.scenarios.faults import DURING_WRITE
 from nonsuch.sim.conditions import LAN
@@ -37,8 +40,8 @@ SLOWEST_SECONDS = 3000.0
 
 AWAY_SECONDS = (0.5, 5.0, 30.0, 120.0)
 
-WATCHED_BLOCKS = 10
-"""Blocks of third-party miners that follow each gap, at least."""
+WATCHED_BLOCKS, OUTGROWING_BLOCKS = 10, 60
+"""Blocks of third-party miners that follow each gap, and those that usually replace our chain."""
 
 
 class GapStory(BaseStory, frozen=True):
@@ -60,7 +63,8 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
         super().__init__(seed, miners_max=2)
         self._gap = GAPS[seed // FIRST_BLOCKS % len(GAPS)]
         self._before = seed % FIRST_BLOCKS
-        self._speed = self.rng.choice(SPEEDS)
+        self._has_payload = self._gap == "store" and self._before % 3 == 2
+        self._speed = self.rng.choice(SPEEDS[:2] if self._has_payload else SPEEDS)
         if self._gap == "empty":
             self._first = self._theirs[0]  # With the word "genesis", ours would begin a new chain.
         for names, speed in ((self._theirs, 1.0), (self._ours, self._speed)):
@@ -74,16 +78,25 @@ class GapScenario(mixed.MixedNetwork[GapStory]):
         self.wait_until(
             lambda: len(blocks) > self._before, SLOWEST_SECONDS, "there are too few blocks"
         )
+        if self._has_payload:
+            self._confirm_payload()
         if self._gap != "lost":
             world.run(world.seconds + self.rng.uniform(0, BLOCK_SECONDS))
             self.wait_until(self._may_gap_begin, FOUND_SECONDS, "blocks are always on their way")
             self._crash_our_miners(self.rng.choice(AWAY_SECONDS))
-        self._await_blocks(self._theirs, WATCHED_BLOCKS)
+        self._await_blocks(self._theirs, OUTGROWING_BLOCKS if self._has_payload else WATCHED_BLOCKS)
         self._await_blocks(self._ours, 1)
         if self.feature("further faults", 0.25):
             self._agree_after_faults(SLOWEST_SECONDS)
         self.note_held("miners of both kinds find new blocks, and reach the same tip")
         return GapStory(*self.story_fields(), self._gap, self._speed)
+
+    def _confirm_payload(self) -> None:
+        """Ours must not mine it again after the gap."""
+        name = self._steady
+        self.world.deliver(name, Received(LOCAL, Payload(b"payload of seed %d" % self.seed)))
+        self.wait_until(lambda: bool(self.promises[name]), SLOWEST_SECONDS, "no payload")
+        self._await_blocks(self._theirs, mixed.REPLACED_MAX + 1)
 
     def _await_blocks(self, names: list[str], count: int) -> None:
         for _ in range(count):

@@ -8,7 +8,7 @@ third-party miner that crashes has lost its chain. Then all faults end, and thes
 * from then on, each miner's share of the blocks fits its share of the speed;
 * each payload that ours have accepted is in the chain, and only once. There is one exception: a
   miner that continues without the beginning of a branch cannot know whether this has its
-  payloads. Then it mines them again.
+  payloads. Then it mines those again on which it has not seen six blocks of third-party miners.
 
 A third-party miner stands still for good if it has missed a block that none of ours has. Its owner
 must start it again, and so does this scenario. If ours report that they are apart, the scenario
@@ -38,7 +38,7 @@ Ours must search, also during faults, except for some seconds after a start or i
 from __future__ import annotations
 
 import math
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import NamedTuple
@@ -149,6 +149,7 @@ class MixedNetwork[S: BaseStory](FaultScenario[S]):
         self._orphaned_at: dict[tuple[str, bytes], float] = {}
         self._last_read: dict[str, bytes] = {}
         self._run_ends_at: dict[str, float] = {}
+        self._heard_of_theirs = defaultdict[str, set[bytes]](set)
         # A wait may begin just after one check, and end just before another.
         self.bound_waits(self._miners_we_stopped, STILL_SECONDS - 2 * WATCH_SECONDS)
         self.bound_waits(self._our_idle_miners, judge.STARTED_SECONDS + judge.DOWNLOAD_SECONDS)
@@ -190,12 +191,25 @@ class MixedNetwork[S: BaseStory](FaultScenario[S]):
             self._apart.add(report.node)
         elif isinstance(report.fact, facts.BeginningMissing):
             self._apart.discard(report.node)
-        if isinstance(fact := report.fact, facts.BlockMined):
+        if isinstance(fact := report.fact, facts.BlockAccepted):
+            if fact.best and fact.peer in (*self._theirs, "strangers"):
+                self._heard_of_theirs[report.node].add(bytes.fromhex(fact.block))
+        elif isinstance(fact, facts.BlockMined):
             block, parent = bytes.fromhex(fact.block), bytes.fromhex(fact.parent)
             mined = MinedBlock(parent, fact.data.encode(), report.node, report.seconds)
             self._on_mined(block, mined)
             if fact.data.startswith("payload"):
                 self.promises[report.node][block] = fact.data
+                self._check_repetition(mined)
+
+    def _check_repetition(self, mined: MinedBlock) -> None:
+        """The miner must not repeat a payload if it has stored enough of their blocks on it."""
+        heard = self._heard_of_theirs[mined.miner]
+        stored, built = judge.hashed(self.world.records(mined.miner)), 0
+        for block in reversed(self._chain_ids(mined.parent)):
+            if self._blocks[block].data == mined.data and built > REPLACED_MAX:
+                raise Broken(f"{mined.miner} repeats {mined.data!r}, below {built} of their blocks")
+            built = built + (block in heard) if block in stored else 0
 
     def _on_mined(self, block: bytes, made: MinedBlock) -> None:
         self._blocks[block] = made
