@@ -107,3 +107,9 @@ def test_a_peer_that_waits_for_a_liar_for_ever_is_found(monkeypatch) -> None:
 def test_a_peer_that_welcomes_any_visitor_is_found(monkeypatch) -> None:
     monkeypatch.setattr("nonsuch.networks.peer.peer.objection_to", nothing)
     assert "was not told 'another network'" in first_error(PeerScenario)
+
+
+def test_the_judge_finds_a_minority_without_a_warning(monkeypatch):
+    assert not first_error(PeerScenario, [27])
+    monkeypatch.setattr("nonsuch.networks.peer.server.health.Health._minority", lambda _: "")
+    assert "that it is in a minority" in first_error(PeerScenario, [27])

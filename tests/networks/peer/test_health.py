@@ -5,17 +5,20 @@ from __future__ import annotations
 from functools import partial
 
 import pytest
+from msgspec.structs import replace
 
 from nonsuch.chain.facts import PoolSearching, WaitingForPool
 from nonsuch.errors import TransactionFailed
 from nonsuch.networks.peer import facts, messages
+from nonsuch.networks.peer.cli import wallet
 from nonsuch.networks.peer.cli.requests import format_answer
 from nonsuch.networks.peer.clients.client_session import failure_advice
 from nonsuch.networks.peer.coins.payment import Transfer
 from nonsuch.networks.peer.peer import Peer
-from nonsuch.networks.peer.server.health import ALONE, AWAITS_HEADERS, COMPARING
+from nonsuch.networks.peer.server.health import ALONE, AWAITS_HEADERS, COMPARING, RECENT_SECONDS
 from nonsuch.networks.peer.server.propagation import work_bytes
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.statistics import IN_MINORITY
 from nonsuch.node import LOCAL, Clock, Connected, Disconnected, Received, Receiving, Stopping, Tick
 from nonsuch.sim.world import World
 from tests.networks.peer.coins import ALICE, BOB, FUNDED, GENESIS, Desk, pay, settings
@@ -362,3 +365,51 @@ def test_peers_that_can_be_called_back_do_not(without):
     star = Star(5, without=without)
     star.wait(100)
     assert not any(star.peer(name)._discovery.is_unreachable for name in star.names)
+
+
+def five_neighbours():
+    net, others = Net(), "BCDEF"
+    net.add("A", settings(neighbours=(*others,)), *FUNDED.records)
+    for name in others:
+        net.add(name, settings(), *FUNDED.records)
+        net.connect("A", name)
+    net.waits(10)
+    return net
+
+
+def test_a_peer_warns_while_most_of_its_recent_peers_are_silent():
+    net = five_neighbours()
+    peer = net.machines["A"]
+    net.edit = lambda sender, send: [] if sender in "EF" else [send]
+    net.waits(40)
+    assert health(peer) == ""
+    net.edit = lambda sender, send: [] if sender in "DEF" else [send]
+    for _ in range(4):  # A wallet that waits learns it before the heartbeats are missed.
+        net.happens("A", Received(LOCAL, messages.AskAccount(BOB.key)))
+        net.waits(1)
+    assert "hears only 2 of its 5 recent peers" in health(peer)
+    net.waits(RECENT_SECONDS)
+    assert logged(peer) == [IN_MINORITY]
+    net.edit = lambda _, send: [send]
+    net.connect("A", "D")
+    net.waits(10)
+    assert IN_MINORITY not in health(peer)
+
+
+def test_peers_that_have_left_are_forgotten(monkeypatch):
+    monkeypatch.setattr("nonsuch.networks.peer.server.health.MINORITY_SECONDS_MAX", 100.0)
+    net = five_neighbours()
+    net.edit = lambda sender, send: [] if sender in "CDEF" else [send]
+    for is_warning in True, False:
+        net.waits(60)
+        assert health(net.machines["A"]).startswith(IN_MINORITY) == is_warning
+
+
+def test_a_wallet_shows_a_doubt_beside_the_confirmations(capsys):
+    status = messages.PaymentStatus("confirmed", height=7, confirmations=6)
+    session = wallet._Session("6000", json=False)
+    for warning in "", f"{IN_MINORITY}: it hears", ALONE, COMPARING:
+        session._show(replace(status, health=warning))
+    doubts = "", ", but this peer may be in a minority", ", but this peer is alone", ""
+    lines = [f"6 confirmations, in block 7{doubt}" for doubt in doubts]
+    assert capsys.readouterr().out.splitlines() == lines

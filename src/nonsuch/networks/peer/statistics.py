@@ -79,6 +79,10 @@ class NeighbourStatistics(msgspec.Struct, frozen=True):
     """The height of that tip, if this peer has the block."""
 
 
+IS_ALONE, IN_MINORITY = "this peer is alone", "this peer may be in a minority"
+"""The beginnings of the warnings that put confirmations in doubt."""
+
+
 def topic_of(health: str) -> str:
     """A warning without its numbers and units, so that it is not repeated when they change."""
     return re.sub(r"[\d,]*\d \w+ ?", "", health)

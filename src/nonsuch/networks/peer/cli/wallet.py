@@ -32,6 +32,7 @@ from nonsuch.networks.peer.coins.payment_output import payment_fields, state_tex
 from nonsuch.networks.peer.facts import PeerAwaited
 from nonsuch.networks.peer.messages import PaymentStatus, SubmitPayment
 from nonsuch.networks.peer.settings import PEER_PORT
+from nonsuch.networks.peer.statistics import IN_MINORITY, IS_ALONE
 from nonsuch.networks.peer.submitting import RemotePeer, run_call
 from nonsuch.networks.peer.wallet_files import create_wallet, read_wallet, read_wallet_or_key
 from nonsuch.support.system.quoting import quote
@@ -242,7 +243,8 @@ class _Session:
         listed = [_status_fields(status) for status in account.payments]
         for status, fields in zip(account.payments, listed, strict=True):
             del fields["health"], fields["is_behind"]
-            text += f"\n{fields['id']}\n  {payment_text(status.payment)}: {state_text(status)}"
+            text += f"\n{fields['id']}\n  {payment_text(status.payment)}: "
+            text += _state_with_doubt(status, account.health)
         fields = {"address": address_of(key), **msgspec.structs.asdict(account)}
         fields |= {"network": account.network.hex(), "payments": listed}
         _print_answer(fields, text, json=self._json)
@@ -292,7 +294,7 @@ class _Session:
             self._say(payment_text(status.payment))
         if before.block not in (b"", status.block):
             self._say(f"a reorganisation took it out of block {before.height:,}")
-        if (text := state_text(status)) != self._shown_text:
+        if (text := _state_with_doubt(status, status.health)) != self._shown_text:
             self._say(text)
             self._shown_text = text
 
@@ -317,6 +319,13 @@ class _Session:
     def _print_json(self, key: bytes, status: PaymentStatus) -> None:
         if self._json:
             _print_answer(_status_fields(status) | {"id": key.hex()}, "", json=True)
+
+
+def _state_with_doubt(status: PaymentStatus, health: str) -> str:
+    """The whole warning is on standard error, and may be far above."""
+    warning = health.partition(":")[0]
+    is_doubtful = status.state in ("confirmed", "replaced") and warning in (IS_ALONE, IN_MINORITY)
+    return state_text(status) + f", but {warning}" * is_doubtful
 
 
 def _status_fields(status: PaymentStatus) -> dict[str, object]:

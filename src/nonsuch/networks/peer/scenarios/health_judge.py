@@ -21,6 +21,9 @@ manual promises 15 s and 3 s; the log takes 4 s more, and a bad network the rest
 FRESH_SECONDS = 2.0
 """An answer counts for this long. Users ask each second."""
 
+LINKED_SECONDS = 6.0
+"""Two peers are linked if each has sent the other a heartbeat within this time."""
+
 START_SECONDS = 9.0
 """For this long after its start, a peer must not trust a chain that it has not compared."""
 
@@ -41,12 +44,15 @@ class HealthJudge:
         self._tip_at: dict[str, float] = {}
         self._least_claims: dict[str, int] = {}
         self._has_met: set[str] = set()
+        self._heartbeats: dict[str, dict[str, float]] = {name: {} for name in tips}
+        self._linked_max: dict[str, int] = {}
 
     def on_start(self, name: str) -> None:
         """An honest peer starts."""
         self._logged[name], self._started_at[name] = "", self._world.seconds
         self._least_claims.pop(name, None)
         self._has_met.discard(name)
+        self._heartbeats[name], self._linked_max[name] = {}, 0
 
     def hear(self, name: str, fact: object) -> None:
         """An honest peer reports a fact."""
@@ -64,12 +70,23 @@ class HealthJudge:
         if isinstance(message, messages.Heartbeat):
             work = int.from_bytes(message.work)
             self._least_claims[receiver] = min(work, self._least_claims.get(receiver, work))
+            if name in self._tips and receiver in self._tips:
+                self._note_link(name, receiver)
         elif isinstance(message, messages.LookupAnswer) and receiver and name in self._tips:
             self._answered[name] = self._world.seconds, message.health
             peer, claim = self._world.core_of(name, Peer), self._least_claims.get(name, 0)
             is_new = self._world.seconds < self._started_at[name] + START_SECONDS
             if is_new and peer.links and not (message.health or self._scenario.ahead_seconds):
                 require(peer.ledger.tip.chainwork >= claim, f"{name} trusts an outdated chain")
+
+    def _note_link(self, name: str, receiver: str) -> None:
+        """Count the peers that had their heartbeats in both directions before this one."""
+        world, sent = self._world, self._heartbeats
+        since = world.seconds - LINKED_SECONDS
+        linked = (one for one, at in sent[name].items() if min(at, sent[one].get(name, 0)) > since)
+        count = sum(world.in_touch(name, one) for one in linked)
+        self._linked_max[name] = max(self._linked_max[name], count)
+        sent[name][receiver] = world.seconds
 
     def _warnings(self) -> Iterator[tuple[str, str, str]]:
         """Each peer that runs, a reader, and the warning that this reader has."""
@@ -98,11 +115,13 @@ class HealthJudge:
 
     def _sure_causes(self, name: str) -> dict[str, bool]:
         world, peer = self._world, self._world.core_of(name, Peer)
-        others = (one for one in self._names if one != name and world.in_touch(one))
-        is_cut_off = all(world.network.between(other, name) for other in others)
+        others = (one for one in self._names if one != name)
+        is_cut_off = all(world.network.between(one, name) for one in others if world.in_touch(one))
+        heard = sum(one != name and not world.network.between(one, name) for one in self._names)
         skew_seconds = min(self._skews(name)) * self._is_linked(name)
         return {
             "it is alone": is_cut_off and bool(peer.links or name in self._has_met),
+            "it is in a minority": 2 * heard < self._linked_max[name],
             "its clock is wrong": skew_seconds > peer.ledger.terms.ahead_seconds_max,
             "no block comes": peer.settings.coins and self._intervals_without_block(name) > 12,
         }
@@ -116,6 +135,7 @@ class HealthJudge:
         return {
             "behind:": has_cheats or any(one.tip.work > work for one in self._tips.values()),
             "is alone": not self._is_linked(name),
+            "in a minority": has_cheats or not world.in_touch(*self._tips),
             "the wrong clock": max(self._skews(name)) > 0,
             "ahead of its clock": self._tips[name].tip.times[-1] > self._scenario.unix(name),
             "its pool": is_pool_away or (bool(pool) and "pool-cheat" in world.names),

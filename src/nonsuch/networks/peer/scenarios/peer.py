@@ -109,6 +109,8 @@ BLAMELESS = ("silent for", "no hello", "it says", "stopped")
 DISCOVERY, SLOW_LINKS, FORK, POOL = "discovery", "slow links", "a fork", "--pool"
 MINING_CLIENT, ONE_MACHINE, VISITS = "a client that mines", "one machine", "visitors"
 
+MINORITY_PEERS = 2
+
 LONG_REORG = "a reorganisation of several blocks"
 DEEP_REORG = "a reorganisation deeper than a download window"
 SET_ASIDE = "a peer sets blocks from the future aside"
@@ -181,7 +183,15 @@ class PeerScenario(FaultScenario[PeerStory]):
         height = self._tips[self._honest[0]].tip.height
         self.note_incident(f"{len(self._honest)} honest peers agree on block {height}")
         accepted = sum(getattr(self._verdict_of(name), "accepted", 0) for name in self._clients)
+        if len(self._honest) >= 2 * MINORITY_PEERS and self.feature("a minority"):
+            self._cut_off_minority()
         return PeerStory(*self.story_fields(), accepted, height, reorgs)
+
+    def _cut_off_minority(self) -> None:
+        """Other partitions seldom last until a warning is due."""
+        seconds = WARN_SECONDS + HEARTBEATS_SECONDS
+        self.partition(self._honest[:MINORITY_PEERS], self.world.names, seconds)
+        self.world.run(self.world.seconds + seconds)
 
     def _receive_visitors(self, host: str) -> None:
         visits, change = Visits(self.world, host, WIRES), msgspec.structs.replace

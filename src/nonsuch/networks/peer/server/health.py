@@ -7,6 +7,9 @@ things are wrong, it names the one that misleads a wallet most.
 keeps the latter on disk, until its user stops it after a run in which it has met none. Only such a
 peer can be alone. After its start, and when it meets the first peer, wallets wait until it has
 compared chains. That happens only twice, so a false claim cannot stop payments for long.
+
+**A minority.** A peer counts the peers that it hears, and warns if their number falls below half of
+the recent one. It does not follow single peers: with `--discover`, they change all the time.
 """
 
 from __future__ import annotations
@@ -21,14 +24,19 @@ from nonsuch.networks.peer.server.discovery import Discovery
 from nonsuch.networks.peer.server.propagation import Propagation
 from nonsuch.networks.peer.server.shared_state import QUIET_SECONDS_MAX, PeerSession, SharedState
 from nonsuch.networks.peer.server.sync import Sync
-from nonsuch.networks.peer.statistics import topic_of
+from nonsuch.networks.peer.statistics import IN_MINORITY, IS_ALONE, topic_of
 from nonsuch.support.text.formatting import plural
 
 REVIEW_SECONDS = 2.0
 """Time between two reviews. The log gets a warning that two reviews in a row have found."""
 
 PING_SECONDS, PONG_SECONDS = 0.5, 2.0
-"""While a wallet asks, the silence after which all peers get a ping, and their time to answer."""
+"""While a wallet asks, the silence of most peers after which all get a ping, and their time to
+answer."""
+
+RECENT_SECONDS, MINORITY_SECONDS_MAX = 600.0, 6 * 3600.0
+"""How long a number of heard peers counts as recent, and how long the warning about their silence
+lasts. After that time, they have probably left."""
 
 LATE_INTERVALS = 12
 """Block intervals without a block that cause a warning. Of 160,000 blocks, one is so late."""
@@ -49,7 +57,7 @@ AWAITS_HEADERS = (
     " wait, or use another peer"
 )
 ALONE = (
-    "this peer is alone: it hears no other peer, so the network may never get its blocks and"
+    f"{IS_ALONE}: it hears no other peer, so the network may never get its blocks and"
     " transactions; check its neighbours, and do not trust its confirmations"
 )
 UNREACHABLE = (
@@ -82,6 +90,8 @@ class Health:
         self._idle_at = self._compares_since = -math.inf
         self._found = self._reported = self.pool_trouble = ""
         self._has_met = self._had_met = self._was_joined = False
+        self._counted_at: dict[int, float] = {}  # By the number of heard peers.
+        self._recent_peers = 0
 
     # Other peers.
 
@@ -147,6 +157,7 @@ class Health:
             or ALONE * self._is_alone()
             or self._clock_skew.warning
             or self._idle()
+            or self._minority()
             or AWAITS_HEADERS * self._sync.awaits_headers
             or self._without_blocks()
             or UNREACHABLE * self._discovery.is_unreachable
@@ -161,21 +172,48 @@ class Health:
         return f"this peer is behind: {lacks}, so its answers are out of date; {advice}"
 
     def _is_alone(self) -> bool:
+        return self._expects_peers and not self._count_heard()
+
+    def _minority(self) -> str:
+        if 2 * (heard := self._count_heard()) >= self._recent_peers or not self._expects_peers:
+            return ""
+        return (
+            f"{IN_MINORITY}: it hears only {heard} of its {self._recent_peers} recent peers, which"
+            " may build a longer chain; check the network, and do not trust new confirmations; if"
+            " those peers have left, restart this one"
+        )
+
+    def _note_heard_peers(self) -> None:
+        """A warning keeps the number that was recent at its beginning."""
+        now, heard = self._peer.now, self._count_heard()
+        seconds = RECENT_SECONDS if 2 * heard >= self._recent_peers else MINORITY_SECONDS_MAX
+        counted = self._counted_at | {heard: now}
+        self._counted_at = {count: at for count, at in counted.items() if now < at + seconds}
+        self._recent_peers = max(self._counted_at)
+
+    def _count_heard(self) -> int:
+        return sum(not self._is_silent(at) for at in self._heard_times())
+
+    def _is_silent(self, heard_at: float) -> bool:
         """A cut link may stay open, but a peer that works is heard in each `QUIET_SECONDS_MAX`."""
-        peer, heard_at = self._peer, self._heard_at()
+        peer = self._peer
         seconds = max(1.5 * QUIET_SECONDS_MAX, peer.settings.silent_seconds / 2)
         is_unanswered = heard_at < self._pinged_at <= peer.now - PONG_SECONDS
-        return self._expects_peers and (is_unanswered or heard_at <= peer.now - seconds)
+        return is_unanswered or heard_at <= peer.now - seconds
 
-    def _heard_at(self) -> float:
-        peer = self._peer
-        times = (max(one.heard_at, peer.receiving_at(one.number)) for one in peer.peers())
-        return max(times, default=-math.inf)
+    def _heard_times(self) -> list[float]:
+        """When each peer was last heard, on any of its connections; the latest first."""
+        peer, times = self._peer, dict[object, float]()
+        for one in peer.peers():
+            earlier = times.get(one.identity, -math.inf)
+            times[one.identity] = max(earlier, one.heard_at, peer.receiving_at(one.number))
+        return sorted(times.values(), reverse=True)
 
     def on_wallet_question(self) -> None:
-        """A wallet may count confirmations, so find out soon whether all links are cut."""
-        peer = self._peer
-        if self._expects_peers and self._pinged_at <= self._heard_at() < peer.now - PING_SECONDS:
+        """A wallet may count confirmations, so find out soon whether most links are cut."""
+        peer, half = self._peer, max(1, math.ceil(self._recent_peers / 2))
+        heard_at = min(self._heard_times()[:half], default=-math.inf)
+        if self._expects_peers and self._pinged_at <= heard_at < peer.now - PING_SECONDS:
             self._pinged_at = peer.now
             for session in peer.peers():
                 self._propagation.ping(session)
@@ -217,6 +255,7 @@ class Health:
             return
         if self.pool_trouble or not peer.standing().mining:
             self._idle_at = peer.now
+        self._note_heard_peers()
         self._review_at, sentence = peer.now + REVIEW_SECONDS, self.sentence()
         before, self._found = self._found, topic_of(sentence)
         if self._found != self._reported and self._found in (before, ""):
