@@ -60,9 +60,12 @@ def test_a_line_may_be_a_plain_address(tmp_path):
         ("2\nB 6001", "line 1: the number of neighbours is 2, but the file names 1"),
         ("65", "line 1: the number of neighbours is 65, but the file names 0"),
         ("1\n\nB", "line 3 must be HOST:PORT, 'ID PORT' or 'ID HOST:PORT', not 'B'"),
-        ("1\n192.0.2.7 6001", "line 2: '192.0.2.7 6001' means the peer with this ID on this"),
-        ("1\nfd00::7 6001", "for another machine, write 'ID [fd00::7]:6001'"),
-        ("1\n[fd00::7] 6001", "for another machine, write 'ID [fd00::7]:6001'"),
+        ("lab;6001", "line 1 must be HOST:PORT"),
+        ("host,port\n192.0.2.7,6001", "not 'host,port'; put # before a title"),
+        ("6002,192.0.2.7,6001", "line 1 must be HOST:PORT"),
+        ("192.0.2.7,6001,192.0.2.8,6002", "line 1 must be HOST:PORT"),
+        ("; lab:6001", "line 1 must be HOST:PORT"),
+        ("-- lab:6001", "line 1 must be HOST:PORT"),
         ("1\nB host:port", "line 2: the address of B is HOST:PORT"),
         ("1\nB 6001" + "\n" * 2**16, "more than 65536 bytes"),
     ],
@@ -121,7 +124,7 @@ def test_the_name_of_a_host_needs_a_port(typed):
 
 @pytest.mark.parametrize(
     ("name", "warns"),
-    [("lab.example", True), ("node.1", False), ("7", False), ("127.0.0.1", False)],
+    [("lab.example", True), ("node.1", False), ("7", False), ("1001", False)],
 )
 def test_an_id_that_is_like_a_host_stays_an_id(name, warns, tmp_path, capsys):
     config = tmp_path / "a.config"
@@ -148,6 +151,7 @@ def test_a_file_whose_name_is_like_an_address_stays_a_file(tmp_path, monkeypatch
         f"# the lab\n4 # nodes\n{HOSTS}".encode(),
         HOSTS.replace("\n", "\t# Ann, Ben\n").encode(),
         HOSTS.replace("\n", "#Ann\n").encode(),
+        f"// lab:1\n//lab:2\n{HOSTS}".replace("\n", " // Ann\n").encode(),
         HOSTS.replace("\n", ",\n").encode(),
         HOSTS.replace("\n", ", ").encode(),
         ("4\n" + HOSTS.replace("\n", ", ")).encode(),
@@ -187,3 +191,32 @@ def test_each_command_with_a_list_reads_a_file(command, run, tmp_path, monkeypat
     monkeypatch.chdir(tmp_path)
     Path("hosts").write_text("# the lab\n127.0.0.1:70000\n")
     assert "hosts, line 2: the address" in run(*command.split(), "hosts").errors
+
+
+@pytest.mark.parametrize("count", ["", "1\n"])
+@pytest.mark.parametrize("separator", [",", ";", "\t", " ", ", ", '","'])
+@pytest.mark.parametrize("name", ["", "B", "7"])
+@pytest.mark.parametrize("host", ["192.0.2.7", "localhost", "fd00::7", "[fd00::7]"])
+def test_a_host_and_its_port_may_be_two_fields(host, name, separator, count, tmp_path):
+    (file := tmp_path / "hosts").write_text(
+        count + separator.join([name, host, "6001"][not name :])
+    )
+    assert read_neighbours(file) == [(name, (host.strip("[]"), 6001))]
+    assert read_addresses([str(file)], "NODE", 1) == [(host.strip("[]"), 6001)]
+
+
+@pytest.mark.parametrize("count", ["", "1\n"])
+@pytest.mark.parametrize("name", ["B", "1", "1001", "20261234", "Lee,Ann"])
+@pytest.mark.parametrize("address", ["6001", "127.0.0.1:6001"])
+def test_each_form_of_the_manual_takes_each_id(address, name, count, tmp_path):
+    (file := tmp_path / "hosts").write_text(f"{count}{name} {address}")
+    assert read_neighbours(file) == [(name, ("127.0.0.1", 6001))]
+    assert read_neighbours(Path(f"{name}@{address}")) == [(name, ("127.0.0.1", 6001))]
+
+
+@pytest.mark.parametrize(
+    "command", ["gossip 5000 {},6001", "race send x {} 6001", "peer A 0 {},6001"]
+)
+def test_a_typed_host_before_a_port_is_refused(command, run):
+    errors = run(*command.format("127.0.0.2").split()).errors
+    assert "type 127.0.0.2:6001 for one node" in " ".join(errors.split())

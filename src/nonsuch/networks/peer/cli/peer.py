@@ -138,9 +138,9 @@ def peer(
 
     It shares transactions and blocks with its neighbours, and mines a block when its mempool has
     five transactions. Without CONFIG, it waits for other peers to call it. In a file, each line
-    is HOST:PORT, 'ID PORT' or 'ID HOST:PORT'; the first may be their number. With
-    --discover, it also connects to peers that its neighbours know, about eight in all. Ctrl-C or
-    the request cc stops the peer.
+    is HOST:PORT, 'ID PORT' or 'ID HOST:PORT'; the first may be their number. An IP address and its
+    port may be two columns, and # or // begins a comment. With --discover, it also connects to
+    peers that its neighbours know, about eight in all. Ctrl-C or the request cc stops the peer.
 
     With the dialects pickle and text, it takes blocks only from the peers in CONFIG, and proofs
     follow the rule of the original assignment. They do not depend on the content of a block, so
