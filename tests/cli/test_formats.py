@@ -7,6 +7,7 @@ import re
 
 import pytest
 
+from nonsuch.cli.inputs import chosen_target
 from tests.work.test_formats import EXAMPLE, NAMECHAIN, NOSTR
 
 
@@ -24,6 +25,7 @@ WANTED = sha256("salt1234")
         (("--least", "ff8".ljust(64, "0")), lambda digits: digits >= "ff8"),
         (("--least", "2**255"), lambda digits: digits >= "8"),
         (("--equals", WANTED.upper()), lambda digits: digits == WANTED),
+        (("--equals", bytes.fromhex(WANTED).hex(" ")), lambda digits: digits == WANTED),
         (("--zero-bits", "9"), lambda digits: digits < "008"),
     ],
     ids=lambda each: each[0] if isinstance(each, tuple) else "",
@@ -185,3 +187,17 @@ def test_a_mistake_is_told_in_one_line(run, arguments, advice: str) -> None:
     answer = run(*arguments)
     assert (answer.code, answer.output, answer.errors.count("\n")) == (2, "", 1)
     assert advice in answer.errors
+
+
+def test_hex_digits_may_be_pasted_in_groups(run):
+    digest = hashlib.sha256(b"x1").digest()
+    below = (int.from_bytes(digest) - 1).to_bytes(32)
+    for option in "--hash", "--target":
+        for value, code in (digest, 0), (below, 1):
+            for text in value.hex(" ", 4), f"0x{value.hex(' ', 8)}", value.hex("\n", 16):
+                assert run("verify", "x", "1", option, text).code == code
+
+
+def test_a_target_in_groups_of_thousands_stays_decimal():
+    assert chosen_target(f"{10**63:,}".replace(",", " ")).value == 10**63
+    assert chosen_target("0xff ff").value == 0xFFFF

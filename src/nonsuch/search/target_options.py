@@ -14,6 +14,7 @@ from operator import eq, ge, le
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
+from nonsuch.support.basics.numerals import whole_numeral
 from nonsuch.support.basics.plain_numbers import whole_number
 from nonsuch.support.basics.word_lists import join_with_and
 from nonsuch.support.text.quantities import parse_number
@@ -217,8 +218,8 @@ def _target_of_number(value: object) -> Target:
 
 
 def hex_digits(text: str) -> str:
-    """Typed hex digits in lower case, without `0x`. The caller checks them."""
-    return text.strip().lower().removeprefix("0x")
+    """Typed hex digits in lower case, without blanks and `0x`. The caller checks them."""
+    return "".join(text.split()).lower().removeprefix("0x")
 
 
 def _require_hex_text(value: object, what: str) -> str:
@@ -262,12 +263,14 @@ def _parse_hash_number(text: str, option: str, digits: int, filler: str, wording
 
     If it is written like such a hash, it is cut to 64 digits, or filled up with `filler`.
     """
-    what, match = wording.name(option), re.fullmatch(r"(0x)?([0-9a-f]+)", text.strip().lower())
+    # Blanks part hex digits, or the thousands of a decimal number.
+    joined = "".join(text.split()) if whole_numeral(text) is None else text.strip()
+    what, match = wording.name(option), re.fullmatch(r"(0x)?([0-9a-f]+)", joined.lower())
     if match and len(match[2]) in (digits, DIGEST_DIGITS):
         _refuse_ambiguous_base(match[0], what, wording)
         return int(match[2].ljust(DIGEST_DIGITS, filler)[:DIGEST_DIGITS], 16)
     try:
-        return parse_number(text, what)
+        return parse_number(match[0] if match and match[1] else text, what)
     except LocalError:
         is_compact = match and len(match[2]) == 8
         hint = f"; Bitcoin's compact form needs {wording.name('bits')}" if is_compact else ""

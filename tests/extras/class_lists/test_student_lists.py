@@ -315,6 +315,15 @@ def test_the_command_shows_the_reading_and_writes_nothing(tmp_path, run):
     assert list(tmp_path.iterdir()) == [path]
 
 
+def test_an_id_is_shown_as_it_was_written(tmp_path, run):
+    path = written(tmp_path, "Name,ID\nAnna Berg,00123\nBen Okoro,AB1234")
+    for _ in ("without codes", "with codes"):
+        lines = run(
+            "contest", "students", str(path), "--slips", str(tmp_path / "slips.html")
+        ).output
+        assert [line.split()[-1] for line in lines.splitlines()[1:3]] == ["00123", "AB1234"]
+
+
 def test_a_start_logs_the_reading_and_how_to_get_slips(tmp_path):
     path, chosen = written(tmp_path, sample("two-sections").read_bytes()), Chosen(mail="none")
     read, left_out = facts_of(path, chosen, read_people(path, chosen))

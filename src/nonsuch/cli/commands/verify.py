@@ -22,7 +22,7 @@ from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import preset_named
 from nonsuch.work.questions import Subject
 
-_CLAIM = "(?i)(0x)?[0-9a-f]*|[^:]{32,}"
+_CLAIM = "(?i)(0x)?[0-9a-f ]*|[^:]{32,}"
 """A value of --hash that is meant as a hash. No name has only hex digits, or is that long."""
 
 _HAS_NONCE = "--nonce is added to the message, but the message alone is valid: remove --nonce"

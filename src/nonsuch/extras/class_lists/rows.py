@@ -44,6 +44,8 @@ class ListRow:
     code: str
     shown: str
     role: str
+    written_id: str
+    """The ID as the list has it; `identity` has it in the form that is compared."""
 
     @property
     def is_identified(self) -> bool:
@@ -66,11 +68,12 @@ def entries_of(table: CsvTable, columns: Sequence[Column], roles: Roles) -> list
     for at, row in enumerate(table.rows):
         ids = [id_in(column.cells[at]) for column in roles.ids]
         mail = mail_in(_cell_at(roles.mail, at))
-        read = Identity.of(roles.name(at), ids[0] if ids else "", mail, ids)
+        written_id = ids[0] if ids else ""
+        read = Identity.of(roles.name(at), written_id, mail, ids)
         name, id_, mail = (_cell_at(column, at) for column in id_columns)
         identity = read.completed(Identity.of(name, id_in(id_), mail))
-        cells = (_cell_at(column, at) for column in others)
-        entries.append(ListRow(row.number, row.cells, identity, *cells))
+        code, shown, role = (_cell_at(column, at) for column in others)
+        entries.append(ListRow(row.number, row.cells, identity, code, shown, role, written_id))
     return entries
 
 

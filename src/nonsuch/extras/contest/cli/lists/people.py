@@ -115,4 +115,5 @@ class _CodeMasker:
 
     def student(self, entry: ListRow) -> tuple[int, str, str, str]:
         """What is shown of a student."""
-        return entry.row, self(entry.shown), self(entry.identity.id), self(entry.identity.mail)
+        written_id = entry.written_id or entry.identity.id
+        return entry.row, self(entry.shown), self(written_id), self(entry.identity.mail)
