@@ -46,8 +46,8 @@ def pauses_for_a_claim(downloads):
     return any(peer.state.is_ahead for peer in downloads._sources)
 
 
-def each_line_is_an_end(lines):
-    return {(line.file_hash, b"") for line in lines}
+def each_line_is_an_end(files, line):
+    files._ends[line._replace(path=b"")] = None
 
 
 def reports_at_once(watcher):
@@ -63,7 +63,13 @@ def reports_at_once(watcher):
         (0, miner.Miner, "_requeue_payloads", nothing, "the chain lacks these"),
         (2, Sync, "is_in_long_download", pauses_for_a_claim, "was shown no work"),
         (25, miner, "_beats_last_tip", miner._beats_tip, "different tips"),
-        (5, payload_files, "_file_ends", each_line_is_an_end, "the chain lacks these"),
+        (
+            5,
+            payload_files.PayloadFiles,
+            "_note_stored",
+            each_line_is_an_end,
+            "the chain lacks these",
+        ),
         (15, GapWatcher, "_plan_report", reports_at_once, "advises a new store"),
         (1, miner.Miner, "keep", nothing, "has not stored them"),
     ],

@@ -28,10 +28,10 @@ class Restarts:
         self.hand = Hand()
         self.restart()
 
-    def restart(self, lines=(), from_file=True, path=b"file", others=()):
+    def restart(self, lines=(), from_file=True, path=b"file", others=(), inode=0):
         self.disk += map(encode_record, kept(self.hand.effects))
         self.hand = Hand(records=map(decode_record, self.disk), mines=True, counts=False)
-        self.hand.happens(Received(LOCAL, FileStart(path, frozenset(others))))
+        self.hand.happens(Received(LOCAL, FileStart(path, frozenset(others), inode)))
         for line in lines:
             self.hand.happens(Received(LOCAL, Payload(line, from_file)))
         self.hand.happens(Received(LOCAL, FileEnd()))
@@ -101,6 +101,13 @@ def test_a_file_without_its_earlier_path_continues_only_if_it_has_all_stored_lin
     assert [story.run("abc", 1, path=old), story.run("abcd", path=new)] == ["a", "bcd"]
     assert "if this is a new file" in story.hand.told(facts.PayloadsSkipped)[0].advice
     assert [story.run("abcde", path=new), story.run("abx", path=following)] == ["e", "abx"]
+
+
+def test_a_moved_file_stays_the_same_if_it_is_edited_or_its_old_path_is_used_again():
+    story, moved = Restarts(), {"path": b"new", "others": [b"file"], "inode": 7}
+    story.run("abc", inode=7)
+    assert [story.run("abc", **moved), story.run("abcd", **moved)] == ["", "d"]
+    assert story.run("abx", **moved | {"inode": 8}) == "x"
 
 
 def test_a_store_without_paths_continues_its_files_and_tells_new_ones_apart():

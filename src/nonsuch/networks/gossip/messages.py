@@ -47,13 +47,14 @@ class OwnBlock(Announcement, frozen=True):
     """The record of a block that this miner has found. `payload` is its number, or 0 for none.
 
     `file_hash` is a hash of the payload's file up to its line. It is empty if the payload is from
-    no file, and None if there is no payload, or if an earlier release has read it. `path` is that
-    of the file, if it is known.
+    no file, and None if there is no payload, or if an earlier release has read it. `path` and
+    `inode` are those of the file, if they are known.
     """
 
     payload: int
     file_hash: bytes | None = None
     path: bytes = b""
+    inode: int | None = None
 
 
 class ThirdPartyBlock(Announcement, frozen=True):
@@ -105,6 +106,7 @@ class FileStart(msgspec.Struct, frozen=True):
 
     path: bytes = b""
     others: frozenset[bytes] = frozenset()
+    inode: int = 0
 
 
 class FileEnd(msgspec.Struct, frozen=True):
@@ -178,6 +180,7 @@ class _Record(Announcement, frozen=True):
     payload: int | msgspec.UnsetType | None = msgspec.UNSET
     file_hash: bytes | None = None
     path: bytes = b""
+    inode: int | None = None
 
 
 _decoder = msgspec.msgpack.Decoder(_Record)
@@ -191,5 +194,5 @@ def decode_record(data: bytes) -> Announcement:
     record = _decoder.decode(data)
     fields = record.data, record.previous, record.p_o_w
     if isinstance(record.payload, int):
-        return OwnBlock(*fields, record.payload, record.file_hash, record.path)
+        return OwnBlock(*fields, record.payload, record.file_hash, record.path, record.inode)
     return ThirdPartyBlock(*fields) if record.payload is None else Announcement(*fields)
