@@ -554,3 +554,10 @@ def test_ctrl_z_suspends_a_node_only_after_it_has_released_the_ledger(
                 node.send_signal(signal.SIGCONT)
         finally:
             node.kill()
+
+
+def test_send_does_not_claim_that_a_silent_node_lacks_the_text(monkeypatch):
+    monkeypatch.setattr("nonsuch.live.run.ANSWER_SECONDS", 0.1)
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        code, _, errors = run_here("race", "send", "tea", str(server.getsockname()[1]))
+    assert (code, NO_RACE in errors, "the text may still arrive" in errors) == (2, False, True)

@@ -18,6 +18,10 @@ from nonsuch.support.text.addresses import HostPort
 REPLY_BYTES_MAX = 4096
 
 
+class Unanswered(LocalError):
+    """The connection was open, so the text may have arrived, or may still arrive."""
+
+
 async def send_text(text: str, nodes: Iterable[HostPort]) -> list[str | LocalError]:
     """Send a text to all nodes. Returns for each one its reply, or the error of its call."""
     return await asyncio.gather(*(_reply_or_error(text, node) for node in nodes))
@@ -30,8 +34,8 @@ async def _reply_or_error(text: str, node: HostPort) -> str | LocalError:
         async with answered_in_time():
             reply = await _send_and_receive(marked(text), raw)
     except (OSError, LocalError) as error:
-        doubt = "; the text may still arrive there" if raw else ""
-        return LocalError(f"no node answers at {node} ({reason_of(error)}{doubt})")
+        kind = LocalError if raw is None else Unanswered
+        return kind(f"no node answers at {node} ({reason_of(error)})")
     if (service := detect_service(reply)) not in (None, RACE_NODE):
         return LocalError(wrong_service(str(node), service, RACE_NODE))
     return reply.decode(errors="replace")

@@ -16,7 +16,7 @@ from nonsuch.errors import check_text
 from nonsuch.live.run import run_until_signal
 from nonsuch.networks.race.messages import ACCEPTED, TOO_LATE
 from nonsuch.networks.race.settings import RACE_NODES, RACE_PORT
-from nonsuch.networks.race.submitting import send_text
+from nonsuch.networks.race.submitting import Unanswered, send_text
 from nonsuch.support.text.addresses import HostPort
 
 
@@ -59,7 +59,9 @@ async def _send_to_all(text: str, addresses: Sequence[HostPort]) -> list[int]:
     """Send one transaction and print the answers. Returns the exit codes that apply."""
     replies = await send_text(text, addresses)
     codes = list(map(_print_reply, addresses, replies))
-    if ACCEPTED not in replies:
+    if ACCEPTED not in replies and any(isinstance(reply, Unanswered) for reply in replies):
+        errors.print("nonsuch: the text may still arrive: read the ledger before you send it again")
+    elif ACCEPTED not in replies:
         errors.print("nonsuch: no node has entered a race; the lines above say why")
         codes.append(EXIT_NO)
     elif any(codes):  # The advice above would otherwise lead to a second entry.
@@ -72,7 +74,9 @@ async def _send_to_all(text: str, addresses: Sequence[HostPort]) -> list[int]:
 
 def _print_reply(address: HostPort, reply: str | LocalError) -> int:
     if isinstance(reply, LocalError):
-        errors.print(printable(f"nonsuch: {reply}: start the node, or correct its address"))
+        is_there = isinstance(reply, Unanswered)
+        advice = "check the node and the network" if is_there else "start the node"
+        errors.print(printable(f"nonsuch: {reply}: {advice}, or correct its address"))
         return EXIT_BAD_INPUT
     output.print(printable(f"{address}  {' '.join(reply.split())}"))
     return 0 if reply == ACCEPTED or reply.startswith(TOO_LATE) else EXIT_NO
