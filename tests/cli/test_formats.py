@@ -200,4 +200,5 @@ def test_hex_digits_may_be_pasted_in_groups(run):
 
 def test_a_target_in_groups_of_thousands_stays_decimal():
     assert chosen_target(f"{10**63:,}".replace(",", " ")).value == 10**63
+    assert chosen_target((2**240).to_bytes(32).hex("_", 4)).value == 2**240
     assert chosen_target("0xff ff").value == 0xFFFF

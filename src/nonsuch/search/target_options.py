@@ -14,7 +14,6 @@ from operator import eq, ge, le
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
-from nonsuch.support.basics.numerals import whole_numeral
 from nonsuch.support.basics.plain_numbers import whole_number
 from nonsuch.support.basics.word_lists import join_with_and
 from nonsuch.support.text.quantities import parse_number
@@ -263,8 +262,8 @@ def _parse_hash_number(text: str, option: str, digits: int, filler: str, wording
 
     If it is written like such a hash, it is cut to 64 digits, or filled up with `filler`.
     """
-    # Blanks part hex digits, or the thousands of a decimal number.
-    joined = "".join(text.split()) if whole_numeral(text) is None else text.strip()
+    is_in_thousands = re.fullmatch(r"\s*[1-9]\d{0,2}([\s_]\d{3})+\s*", text)
+    joined = text if is_in_thousands else re.sub(r"[\s_]", "", text)
     what, match = wording.name(option), re.fullmatch(r"(0x)?([0-9a-f]+)", joined.lower())
     if match and len(match[2]) in (digits, DIGEST_DIGITS):
         _refuse_ambiguous_base(match[0], what, wording)

@@ -178,9 +178,9 @@ class Health:
         if 2 * (heard := self._count_heard()) >= self._recent_peers or not self._expects_peers:
             return ""
         return (
-            f"{IN_MINORITY}: it hears only {heard} of its {self._recent_peers} recent peers, which"
-            " may build a longer chain; check the network, and do not trust new confirmations; if"
-            " those peers have left, restart this one"
+            f"{IN_MINORITY}: it hears only {heard} of its {self._recent_peers} recent peers, and"
+            " the others may build a longer chain; check the network, and do not trust new"
+            " confirmations; if the others have left, restart this peer"
         )
 
     def _note_heard_peers(self) -> None:
