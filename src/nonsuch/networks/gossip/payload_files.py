@@ -87,11 +87,8 @@ class PayloadFiles:
         but only until the first text that none of them has: their release refused other lines.
         """
         self._hash = _hash_with(self._hash, data)
-        line, is_stored = (
-            Line(data, self._hash, self._file.path, self._file.inode),
-            self._without_hash[data] > 0,
-        )
-        if is_stored:
+        line = Line(data, self._hash, self._file.path, self._file.inode)
+        if is_stored := self._without_hash[data] > 0:
             self._without_hash[data] -= 1
         elif is_utf_8_text(data):
             self._without_hash.clear()
