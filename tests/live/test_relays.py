@@ -227,6 +227,32 @@ async def test_datagrams_go_both_ways_from_whom_each_knows(relays: Proxies) -> N
         transport.close()
 
 
+async def test_a_port_for_datagrams_also_passes_calls(relays: Proxies, echo_port: int) -> None:
+    relays.open("b")
+    port, _ = await relays.join("a", 1, "b", echo_port)
+    reader, writer = await asyncio.open_connection("127.0.0.1", port)
+    writer.write(b"hello")
+    assert await asyncio.wait_for(reader.readexactly(5), SECONDS) == b"hello"
+    writer.close()
+
+
+async def test_a_number_is_skipped_if_its_udp_port_is_taken(relays: Proxies, monkeypatch) -> None:
+    connect, taken = relays.connect, []
+
+    async def connect_beside_another_program(*ends):
+        number = await connect(*ends)
+        if not taken:
+            taken.append(number)
+            with contextlib.suppress(OSError):  # Then a real program has it.
+                other_program.bind(("127.0.0.1", number))
+        return number
+
+    monkeypatch.setattr(relays, "connect", connect_beside_another_program)
+    with socket.socket(type=socket.SOCK_DGRAM) as other_program:
+        ports = await relays.join("a", 1, "b", 2)
+    assert len({*ports, *taken}) == 3
+
+
 async def test_cut_lost_and_forged_datagrams_do_not_arrive(
     relays: Proxies, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -20,7 +20,7 @@ from nonsuch.live.sockets.proxies import Proxies
 from nonsuch.search.machine import default_threads
 from nonsuch.support.basics.bounded_dict import BoundedDict
 from nonsuch.support.system.durable_files import first_bytes, write_common, write_private
-from nonsuch.support.system.open_files import OPEN_FILES_MODEST, open_files_max
+from nonsuch.support.system.open_files import open_files_max
 from nonsuch.support.system.sockets import held_port, reserve_port
 from nonsuch.support.text.addresses import PORT_MAX
 from nonsuch.web.fleet import Unsupported
@@ -34,6 +34,10 @@ _ADDRESS = re.compile(rf"{re.escape(HOST)}:\d+")
 UNCONTROLLED = "the links of this network cannot be changed: start it with --control"
 
 PORTS_TRIED_MAX = 1_000
+
+OPEN_FILES = 2**16
+"""Each node needs pipes, and each direction of a link up to five sockets. On macOS a program begins
+with 256 files."""
 
 CALLERS_MAX = 4096
 """Callers' addresses to remember. Each call has a new one."""
@@ -84,7 +88,7 @@ class LocalHost:
     The search for free ports begins at `port`; with 0, the system chooses TCP ports. Each port is
     also reserved, so that two networks that start at the same time never share one. Each node uses
     `threads` threads. The miners of a pool also use the GPUs that `device` names. With `datagrams`
-    the nodes use UDP, otherwise TCP.
+    the nodes use UDP besides TCP.
 
     `token` is empty if the network has none. If no person has given it, the network `is_owners`.
     `moved` are ports that were wanted, but taken. A hub that knows its callers only by their
@@ -106,8 +110,7 @@ class LocalHost:
         is_owners: bool = False,
         name_callers: bool = False,
     ) -> None:
-        # Each node needs pipes, and each link sockets. On macOS a program begins with 256 files.
-        open_files_max(OPEN_FILES_MODEST)
+        open_files_max(OPEN_FILES)
         self.folder = folder
         self.threads = threads
         self.device = device
@@ -191,7 +194,7 @@ class LocalHost:
         return self._proxy_ports[caller, callee]
 
     async def _create_proxy(self, caller: str, callee: str) -> None:
-        """Create the proxy: for datagrams in both directions, for TCP only from `caller`."""
+        """Create the proxy: in both directions if nodes use datagrams, else only from `caller`."""
         if self._datagrams:
             ports = await self.proxies.join(caller, self.port(caller), callee, self.port(callee))
         else:

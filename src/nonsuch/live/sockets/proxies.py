@@ -42,6 +42,9 @@ BACKLOG = 128
 RETRY_SECONDS = 1.0
 """When to listen again after the system had no descriptor left."""
 
+NUMBERS_TRIED_MAX = 32
+"""Free TCP ports that are tried for a link with datagrams. The UDP port may be taken."""
+
 
 class _Link:
     """The link between two nodes, which has all their connections."""
@@ -237,23 +240,29 @@ class Proxies:
                 connection.cancel()
 
     async def join(self, first: str, first_port: int, second: str, second_port: int) -> list[int]:
-        """The UDP ports at which `first` reaches `second`, and `second` reaches `first`.
+        """The ports at which `first` reaches `second`, and `second` reaches `first`.
 
-        Raises `LocalError` if no port is free.
+        Each passes UDP and TCP, since gossip miners use one number for both. Raises `LocalError`
+        if no port is free.
         """
         link = self._link_between(first, second)
-        ends = [_UdpProxy(self, link, *end) for end in ((first, first_port), (second, second_port))]
-        ends[0].other, ends[1].other = ends[1], ends[0]
-        return [await self._open_udp_port(end) for end in ends]
+        one = _UdpProxy(self, link, first, first_port)
+        another = _UdpProxy(self, link, second, second_port)
+        one.other, another.other = another, one
+        return [
+            await self._open_both_ports(one, second, second_port),
+            await self._open_both_ports(another, first, first_port),
+        ]
 
-    async def _open_udp_port(self, end: _UdpProxy) -> int:
+    async def _open_both_ports(self, end: _UdpProxy, callee: str, port: int) -> int:
         loop = asyncio.get_running_loop()
-        try:
-            transport, _ = await loop.create_datagram_endpoint(lambda: end, (HOST, 0))
-        except OSError as error:
-            raise LocalError(f"cannot make a link: {reason_of(error)}") from None
-        self._transports.append(transport)
-        return int(transport.get_extra_info("sockname")[1])
+        for _ in range(NUMBERS_TRIED_MAX):
+            number = await self.connect(end.name, callee, port)
+            with contextlib.suppress(OSError):
+                transport, _ = await loop.create_datagram_endpoint(lambda: end, (HOST, number))
+                self._transports.append(transport)
+                return number
+        raise LocalError("cannot make a link: no port is free for both UDP and TCP")
 
     # Cuts and losses.
 
