@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.networks.race.ledger_server import KeeperStatistics
-from nonsuch.networks.race.messages import Claim, Fragment, Lost, Won
+from nonsuch.networks.race.messages import TEXT_MARK, Claim, Fragment, Lost, Won
 from nonsuch.networks.race.node import RaceStatistics
 from nonsuch.tally import REPORT_SECONDS
 from tests.measured.outside import Compared, Outside, compare_machine, compare_share, soon
@@ -55,7 +55,8 @@ def test_every_number_of_a_race_is_counted_from_outside_too(monkeypatch) -> None
 
 def compare_race(compare: Compared, outside: Outside, entry, race) -> None:
     text = entry["transaction_data"].encode()
-    arrivals = {seen.node: seen.at for seen in outside.received(Fragment) if seen.what.data == text}
+    sent = (seen for seen in outside.received(Fragment) if seen.what.data.strip(TEXT_MARK) == text)
+    arrivals = {seen.node: seen.at for seen in sent}
     searches = [search for search in outside.searches() if search.effect.puzzle.prefix == text]
     compare(race, k=1, at=soon(min(arrivals.values())), nonce=entry["nonce"], winner=entry["node"])
     assert len(searches) == len(race.lanes)

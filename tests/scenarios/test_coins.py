@@ -153,7 +153,7 @@ BUGS = [
     (ClientSession, "follow", " and not status.is_behind", "", "a wait ends early", 0),
     (ClientSession, "_present_account", ".is_behind", ".is_behind < 0", "pays at a peer that", 1),
     (Health, "_heard_times", "peer.peers()", "peer.sessions.values()", "that it is alone", 7),
-    (Health, "_is_alone", "self._expects_peers", "bool(peer.links)", "that it is alone", 49),
+    (Health, "on_heartbeat", "self._has_met = True", "pass", "that it is alone", 49),
     (Health, "_begin_comparison", "self._expects_peers", "False", "trusts an outdated chain", 9),
     (Health, "sentence", "or self._clock_skew.warning", "", "that its clock is wrong", 1),
     (Health, "sentence", "or self._without_blocks()", "", "that no block comes", 15),
