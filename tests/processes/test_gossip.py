@@ -288,7 +288,8 @@ def test_a_strategy_hides_blocks_replaces_an_honest_one_and_reports_its_part(net
     options = "--payload", "-", "--json", "--threads", "1", "--target", str(TARGET)
     attacker = network.start("gossip", first, second, "--strategy", strategy, *options)
     attacker.wait_for("listening")
-    honest = network.start("gossip", second, first, "genesis", *options)
+    # The first hidden block may win the tie. The second must arrive before the next honest one.
+    honest = network.start("gossip", second, first, "genesis", "--block-seconds", "2", *options)
     attacker.say("one\ntwo")
     attacker.wait_for("block mined", data="two")
     honest.say("honest")

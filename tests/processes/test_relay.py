@@ -69,7 +69,7 @@ def test_two_levels_give_the_exact_answer_though_a_process_of_each_kind_is_kille
     relay.kill()
     pool.wait_for("miner left")
     relay = levels.relay(levels.ports[0])
-    relay.wait_for("miner joined")
+    relay.first("miner joined")  # The miner is already calling, and may come before "listening".
 
     pool.kill()
     for each in (relay, other):
